@@ -7,9 +7,9 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "core/node/parts.h"
 #include "core/session/snapshot.h"
@@ -132,7 +132,7 @@ class Snapshots {
   // for the next piece.
   std::string own_piece_;
   std::optional<Incoming> incoming_;
-  std::vector<PieceRead> piece_reads_;
+  std::deque<PieceRead> piece_reads_;  // oldest first, which is how they usually complete
 
   // ---- When to take the next snapshot
   bool requested_ = false;

@@ -5,6 +5,8 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <cctype>
+#include <charconv>
 #include <set>
 
 #include "sim/foreign/fit_plan.h"
@@ -54,6 +56,9 @@ constexpr int64_t kSmallerRunOperations = 20;
 constexpr int64_t kSmallerRunFaults = 4;
 // If a run has at least this many operations, shrinking tries to remove most of them at once.
 constexpr size_t kManyOperations = 8;
+// Looking for log indexes in requests takes a run for each number in them. So shrinking does this
+// only if at most this many operations are left.
+constexpr size_t kOperationsForIndexesMax = 64;
 // While a run is being shrunk, all messages on a link get the same random delay for this many
 // milliseconds (the parameter steady_ms). Normally, each message gets its own delay, and removing
 // one message would change the delays of all later ones. The value must be well below every
@@ -86,6 +91,38 @@ bool is_silent(const Params::Network& network) {
          network.replay_ppm() == 0 && (network.corrupt_ppm() == 0 || network.codec_ppm() == 0);
 }
 
+// A number in the text of a request, such as the 30 in "delete hosts h2@30".
+struct NumberInText {
+  size_t offset = 0;
+  size_t length = 0;
+  int64_t value = 0;
+};
+
+// Returns the numbers in `text`. Digits at the end of a name, as in "h2", do not count.
+std::vector<NumberInText> numbers_in(const std::string& text) {
+  std::vector<NumberInText> numbers;
+  for (size_t offset = 0; offset < text.size(); ++offset) {
+    const auto previous = static_cast<unsigned char>(offset == 0 ? ' ' : text[offset - 1]);
+    if (text[offset] < '1' || text[offset] > '9' || std::isalnum(previous) != 0) continue;
+    int64_t value = 0;
+    const char* begin = text.data() + offset;
+    const auto [end, error] = std::from_chars(begin, text.data() + text.size(), value);
+    if (error == std::errc()) numbers.push_back({offset, static_cast<size_t>(end - begin), value});
+  }
+  return numbers;
+}
+
+// Subtracts `amount` from a number in the operation's request.
+void lower_number(ClientOperation& operation, const NumberInText& number, int64_t amount) {
+  operation.mutable_request()->replace(number.offset, number.length,
+                                       std::to_string(number.value - amount));
+}
+
+int64_t count_commands(const std::vector<ClientOperation>& operations) {
+  return std::count_if(operations.begin(), operations.end(),
+                       [](const ClientOperation& operation) { return !operation.get(); });
+}
+
 // Shrinks one failing run. Each step changes a copy of the smallest run found so far, and keeps the
 // copy if it still fails in the same way.
 class Shrinker {
@@ -106,7 +143,9 @@ class Shrinker {
       result.error = fmt::format("the run fails by {}, not by {}", fingerprint_, expected);
     }
     if (!result.error.empty()) return result;
-    if (best_report_.oracle() == "hang" && best_report_.events() > kHangEvents) {
+    const int64_t full_budget = best_.params.event_count_max();
+    const bool lowers_budget = is_hang() && best_report_.events() > kHangEvents;
+    if (lowers_budget) {
       step_ = "budget";
       accept_change([](RunSpec& spec) { spec.params.set_event_count_max(kHangEvents); });
     }
@@ -121,6 +160,9 @@ class Shrinker {
     }
     result.minimal = reduce_to_minimum();
     result.without = check_without();
+    if (lowers_budget) {
+      accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(full_budget); });
+    }
     result.after = best_report_;
     result.spec = best_;
     result.run_count = run_count_;
@@ -129,6 +171,8 @@ class Shrinker {
 
  private:
   // ---- Running a smaller variant of the failing run (a candidate)
+
+  bool is_hang() const { return best_report_.oracle() == "hang"; }
 
   std::string best_text() const { return scenario_text(spelled_out(best_)); }
 
@@ -150,7 +194,7 @@ class Shrinker {
       return nullptr;
     }
     RunSpec limited = completed;
-    if (best_report_.oracle() != "hang") {
+    if (!is_hang()) {
       const int64_t limit = best_report_.events() * kEventFactorMax + kEventSlack;
       limited.params.set_event_count_max(std::min(limit, completed.params.event_count_max()));
     }
@@ -534,6 +578,46 @@ class Shrinker {
     accept_change([](RunSpec& spec) { spec.params.mutable_workload()->set_keys_max(1); });
   }
 
+  // Tries to remove operations although a later request contains a log index, such as the version
+  // of a record or the token of a lock. If commands are simply removed, the index points at another
+  // entry, and the failure disappears. So this step lowers the index by one for each removed
+  // command.
+  //
+  // The format of requests is not known here. A number may be a log index if the failure disappears
+  // when the number is changed.
+  void lower_indexes() {
+    const size_t count = best_.operations.size();
+    if (count < kManyOperations || count > kOperationsForIndexesMax) return;
+    step_ = "log indexes";
+    for (size_t position = count - 1; position > 0; --position) {
+      for (const NumberInText& number : numbers_in(best_.operations[position].request())) {
+        RunSpec changed = best_;
+        lower_number(changed.operations[position], number, 1);
+        RunSpec completed;
+        const SeedReport* report = outcome(changed, completed);
+        if (report == nullptr || fingerprint(*report) == fingerprint_) continue;
+        if (reduce_operations_before(position, number)) return;
+      }
+    }
+  }
+
+  // Removes as many operations as possible before the one at `position`, whose request contains the
+  // log index `index`. Returns false if none could be removed.
+  bool reduce_operations_before(size_t position, const NumberInText& index) {
+    const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
+    std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
+    const std::vector<ClientOperation> later(middle, best_.operations.end());
+    const int64_t commands = count_commands(earlier);
+    return reduce_list(earlier, [&](const std::vector<ClientOperation>& fewer) {
+      const int64_t removed = commands - count_commands(fewer);
+      return removed < index.value && accept_change([&](RunSpec& spec) {
+               spec.operations = fewer;
+               spec.operations.insert(spec.operations.end(), later.begin(), later.end());
+               lower_number(spec.operations[fewer.size()], index, removed);
+             });
+    });
+  }
+
   // ---- One round of all shrinking steps, which run() repeats until nothing changes any more
 
   void reduce(Thoroughness thoroughness) {
@@ -546,6 +630,7 @@ class Shrinker {
     // If few_operations() has failed twice, it is unlikely to succeed in a later round, so do not
     // try it again.
     if (few_operations_tries_ < kCoarseRounds && !few_operations()) ++few_operations_tries_;
+    lower_indexes();
     reduce_operations(thoroughness);
     reduce_noise(thoroughness);
     fewer_nodes(kOtherSeedsOfSmallRuns);
@@ -681,6 +766,7 @@ class Shrinker {
     candidate.params.set_groups(best_.params.groups());
     candidate.params.set_duration_ms(duration_ms);
     candidate.params.set_steady_ms(best_.params.steady_ms());
+    if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
     // If the failure disappears with the default parameters, it may come back with another seed.
     // Look for such a seed only in the first two attempts, because later searches are unlikely to

@@ -354,6 +354,48 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   }
 }
 
+TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
+  std::string text = "seed: 1 params { workload { clients: 1 records: true } } ";
+  const auto add = [&](const std::string& request) {
+    text += "operation { client: 0 at_us: 0 request: \"" + request + "\" } ";
+  };
+  for (int i = 0; i < 20; ++i) add("put hosts h1 size=7");
+  add("put hosts h2 size=7");
+  add("delete hosts h2@21");
+  // The run fails if the last request names the position of the command that has created h2.
+  ShrinkHooks hooks;
+  hooks.run = [](const RunSpec& spec) {
+    bool fails = false;
+    for (size_t i = 0; i < spec.operations.size(); ++i) {
+      fails |= spec.operations[i].request() == "put hosts h2 size=7" &&
+               spec.operations.back().request() == "delete hosts h2@" + std::to_string(i + 1);
+    }
+    return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
+  };
+  const ShrinkResult result = shrink(spec_of(text), "", hooks);
+  ASSERT_EQ(result.spec.operations.size(), 2u);
+  EXPECT_EQ(result.spec.operations[1].request(), "delete hosts h2@1");
+}
+
+TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
+  const RunSpec spec = spec_of(kPretended);
+  const int64_t budget = spec.params.event_count_max();
+  int long_runs = 0;
+  ShrinkHooks hooks;
+  hooks.run = [&](const RunSpec& candidate) {
+    SeedReport made = pretend(candidate);
+    if (made.verdict() != "violation") return made;
+    made.set_oracle("hang");
+    made.set_events(candidate.params.event_count_max());
+    if (made.events() == budget) ++long_runs;
+    return made;
+  };
+  const ShrinkResult result = shrink(spec, "", hooks);
+  EXPECT_EQ(result.spec.plan.size(), 1u);
+  EXPECT_EQ(result.spec.params.event_count_max(), budget);
+  EXPECT_EQ(long_runs, 2);
+}
+
 TEST(Shrink, RefusesWhatDoesNotFailOrFailsOtherwise) {
   ShrinkHooks hooks;
   hooks.run = pretend;
