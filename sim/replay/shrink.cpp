@@ -104,7 +104,7 @@ std::vector<NumberInText> numbers_in(const std::string& text) {
   for (size_t offset = 0; offset < text.size(); ++offset) {
     const auto previous = static_cast<unsigned char>(offset == 0 ? ' ' : text[offset - 1]);
     if (text[offset] < '1' || text[offset] > '9' || std::isalnum(previous) != 0) continue;
-    int64_t value = 0;
+    int32_t value = 0;  // a larger number cannot be a log index of a simulated run
     const char* begin = text.data() + offset;
     const auto [end, error] = std::from_chars(begin, text.data() + text.size(), value);
     if (error == std::errc()) numbers.push_back({offset, static_cast<size_t>(end - begin), value});
@@ -112,10 +112,10 @@ std::vector<NumberInText> numbers_in(const std::string& text) {
   return numbers;
 }
 
-// Subtracts `amount` from a number in the operation's request.
-void lower_number(ClientOperation& operation, const NumberInText& number, int64_t amount) {
+// Adds `amount` to a number in the operation's request.
+void add_to_number(ClientOperation& operation, const NumberInText& number, int64_t amount) {
   operation.mutable_request()->replace(number.offset, number.length,
-                                       std::to_string(number.value - amount));
+                                       std::to_string(number.value + amount));
 }
 
 int64_t count_commands(const std::vector<ClientOperation>& operations) {
@@ -583,8 +583,8 @@ class Shrinker {
   // entry, and the failure disappears. So this step lowers the index by one for each removed
   // command.
   //
-  // The format of requests is not known here. A number may be a log index if the failure disappears
-  // when the number is changed.
+  // Shrinking does not know the format of requests, so it has to guess which numbers are log
+  // indexes. It adds 1 to each number in turn, and picks those for which the failure disappears.
   void lower_indexes() {
     const size_t count = best_.operations.size();
     if (count < kManyOperations || count > kOperationsForIndexesMax) return;
@@ -592,7 +592,7 @@ class Shrinker {
     for (size_t position = count - 1; position > 0; --position) {
       for (const NumberInText& number : numbers_in(best_.operations[position].request())) {
         RunSpec changed = best_;
-        lower_number(changed.operations[position], number, 1);
+        add_to_number(changed.operations[position], number, 1);
         RunSpec completed;
         const SeedReport* report = outcome(changed, completed);
         if (report == nullptr || fingerprint(*report) == fingerprint_) continue;
@@ -613,7 +613,7 @@ class Shrinker {
       return removed < index.value && accept_change([&](RunSpec& spec) {
                spec.operations = fewer;
                spec.operations.insert(spec.operations.end(), later.begin(), later.end());
-               lower_number(spec.operations[fewer.size()], index, removed);
+               add_to_number(spec.operations[fewer.size()], index, -removed);
              });
     });
   }

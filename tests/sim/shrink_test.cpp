@@ -3,6 +3,7 @@
 // numbers. The scenario must say correctly whether anything more could be removed.
 #include "sim/replay/shrink.h"
 
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -362,13 +363,15 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   for (int i = 0; i < 20; ++i) add("put hosts h1 size=7");
   add("put hosts h2 size=7");
   add("delete hosts h2@21");
-  // The run fails if the last request names the position of the command that has created h2.
+  // The run fails if the number in the last request is at most the position of the command that has
+  // created h2.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;
-    for (size_t i = 0; i < spec.operations.size(); ++i) {
-      fails |= spec.operations[i].request() == "put hosts h2 size=7" &&
-               spec.operations.back().request() == "delete hosts h2@" + std::to_string(i + 1);
+    bool created = false;
+    for (size_t i = spec.operations.size(); i > 0; --i) {
+      created |= spec.operations[i - 1].request() == "put hosts h2 size=7";
+      fails |= created && spec.operations.back().request() == fmt::format("delete hosts h2@{}", i);
     }
     return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
   };
