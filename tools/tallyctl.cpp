@@ -228,10 +228,9 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
                  std::string_view key, bool no_access) {
   const bool applied = done.outcome == Outcome::kOk;
   const bool absent = done.reason == Reason::kNeverApplied;
-  // The cluster forgets idempotency keys when they expire. So an unknown key does not prove that
-  // the increment was never applied, unless the key is too young to have expired. We know the age
-  // only of keys that tallyctl has generated, because they contain their creation time.
-  // is_expired_own_key() has already checked it.
+  // If the cluster does not know a key, either the increment was never applied or the key has
+  // expired. We can rule out expiry only for keys that tallyctl has generated, because they contain
+  // their creation time. is_expired_own_key() has already confirmed that such a key is still valid.
   const bool never = absent && key.starts_with(kOwnKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;

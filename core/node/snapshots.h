@@ -132,7 +132,7 @@ class Snapshots {
   // for the next piece.
   std::string own_piece_;
   std::optional<Incoming> incoming_;
-  std::deque<PieceRead> piece_reads_;  // oldest first, which is how they usually complete
+  std::deque<PieceRead> piece_reads_;  // oldest first; reads usually complete in this order
 
   // ---- When to take the next snapshot
   bool requested_ = false;

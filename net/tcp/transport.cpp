@@ -291,10 +291,10 @@ Transport::Peer* Transport::find_peer(NodeId id) {
   return found == peers_.end() ? nullptr : &*found;
 }
 
-// Returns true if this node may accept `peer` with the data directory `directory_id`. Approval from
-// any one source is enough: the file NODE, this node's own list of members, or a list that another
-// node has reported. No source can overrule the others, so a false report cannot lock out a real
-// peer (see core/raft/member_lists.h).
+// Returns true if `peer` may connect with the data directory `directory_id`. It is enough that one
+// of these allows it: the file named "NODE", this node's own list of members, or a list that
+// another node has reported. None of them has a veto, so a false report cannot lock out a real peer
+// (see core/raft/member_lists.h). `was_added` is true if the peer is not an original member.
 bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
   return node_file_.accepts(peer, directory_id, was_added) || lists_.contains(peer, directory_id);
 }

@@ -74,10 +74,9 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
   return involved;
 }
 
-// Finds the moment at which the log entry named in the violation was first committed, and returns
-// the state of the committing node at that moment. This is done only for the oracles "witness" and
-// "reads", which check the answers to clients. Returns null for other oracles, or if there is no
-// such commit.
+// If a client got a wrong answer, the violation names the log entry that this answer belongs to.
+// This function returns the state of the first node that committed this entry, at the time of the
+// commit. It returns null for other kinds of violations, or if the entry was never committed.
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
   const LogIndex entry = result.violation->entry;
   const std::string& oracle = result.violation->oracle;

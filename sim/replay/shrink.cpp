@@ -160,9 +160,7 @@ class Shrinker {
     }
     result.minimal = reduce_to_minimum();
     result.without = check_without();
-    if (lowers_budget) {
-      accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(full_budget); });
-    }
+    if (lowers_budget) result.warning = confirm_hang(full_budget);
     result.after = best_report_;
     result.spec = best_;
     result.run_count = run_count_;
@@ -578,10 +576,10 @@ class Shrinker {
     accept_change([](RunSpec& spec) { spec.params.mutable_workload()->set_keys_max(1); });
   }
 
-  // Tries to remove operations although a later request contains a log index, such as the version
-  // of a record or the token of a lock. If commands are simply removed, the index points at another
-  // entry, and the failure disappears. So this step lowers the index by one for each removed
-  // command.
+  // A request may contain a log index, such as the version of a record or the token of a lock.
+  // Removing an earlier command makes this index point at the wrong entry, and the failure
+  // disappears. So this step removes commands, and lowers the index by one for each of them. This
+  // works only if the failure depends on a single log index.
   //
   // Shrinking does not know the format of requests, so it has to guess which numbers are log
   // indexes. It adds 1 to each number in turn, and picks those for which the failure disappears.
@@ -596,6 +594,7 @@ class Shrinker {
         RunSpec completed;
         const SeedReport* report = outcome(changed, completed);
         if (report == nullptr || fingerprint(*report) == fingerprint_) continue;
+        // Stop after the first success, because the operations then have other positions.
         if (reduce_operations_before(position, number)) return;
       }
     }
@@ -766,6 +765,8 @@ class Shrinker {
     candidate.params.set_groups(best_.params.groups());
     candidate.params.set_duration_ms(duration_ms);
     candidate.params.set_steady_ms(best_.params.steady_ms());
+    // A hanging run keeps its small event budget (kHangEvents). Otherwise all later runs would be
+    // slow.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
     // If the failure disappears with the default parameters, it may come back with another seed.
@@ -904,6 +905,17 @@ class Shrinker {
       reduced |= reduce_noise(Thoroughness::kOneMinimal);
     }
     return !gave_up_;
+  }
+
+  // Checks that the shrunken run still hangs if it may have `budget` events, like the original run.
+  // Returns a warning if it does not, or if no time is left for this check.
+  std::string confirm_hang(int64_t budget) {
+    step_ = "budget";
+    if (accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(budget); })) return {};
+    return fmt::format(
+        "This run needs more than {} events, but it may not really hang. To find out, run it with "
+        "--set event_count_max={}.",
+        best_.params.event_count_max(), budget);
   }
 
   // Shows why each remaining fault and network error (such as a lost message) is needed. Repeats

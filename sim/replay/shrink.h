@@ -61,6 +61,8 @@ struct ShrinkResult {
   // True if the run cannot be made smaller: without any one of its remaining faults, operations or
   // disturbed messages, the failure disappears. False if the time ran out before this was certain.
   bool minimal = false;
+  // A warning for the user if the shrunken run may not show a real failure. Usually empty.
+  std::string warning;
   std::vector<Without> without;  // one for each remaining fault and noise event
   uint64_t run_count = 0;        // the number of runs that shrinking took
 };

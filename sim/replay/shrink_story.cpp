@@ -146,6 +146,7 @@ std::string head_text(const ShrinkResult& result, const std::string& origin) {
       result.before.events(), result.after.events(), course_text(spec, result.after.message()),
       result.after.message(), fingerprint(result.after)));
   text += "#\n";
+  if (!result.warning.empty()) text += as_comment(result.warning) + "#\n";
   if (result.minimal) {
     text += minimal_text(spec);
   } else {

@@ -663,8 +663,8 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
 // A node with a damaged log must get back all entries that were committed when its repair began.
 // Until then, it does not vote, and the leader does not rely on its acknowledgements.
 //
-// The leader tells the node the index at which the repair is complete. The test also sends such an
-// index with the number of a different repair, and the node must ignore it.
+// The leader tells the node which log index it must reach, in a message that carries the id of the
+// repair. The test also sends a message with a wrong id, which the node must ignore.
 TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};

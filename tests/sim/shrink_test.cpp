@@ -397,6 +397,23 @@ TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
   EXPECT_EQ(result.spec.plan.size(), 1u);
   EXPECT_EQ(result.spec.params.event_count_max(), budget);
   EXPECT_EQ(long_runs, 2);
+  EXPECT_EQ(result.warning, "");
+}
+
+TEST(Shrink, WarnsIfAHangHasShrunkToARunThatIsOnlyLong) {
+  // The run hangs only if it has all three faults. With fewer, it ends after 300,000 events.
+  ShrinkHooks hooks;
+  hooks.run = [](const RunSpec& spec) {
+    const int64_t budget = spec.params.event_count_max();
+    const bool hangs = spec.plan.size() == 3 || budget < 300'000;
+    SeedReport made = report(hangs ? "violation" : "ok", hangs ? "the event budget is spent" : "");
+    if (hangs) made.set_oracle("hang");
+    made.set_events(hangs ? budget : 300'000);
+    return made;
+  };
+  const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
+  EXPECT_NE(result.warning.find("may not really hang"), std::string::npos);
+  EXPECT_NE(story_text(result, "x", "y").find("needs more than 200000 events"), std::string::npos);
 }
 
 TEST(Shrink, RefusesWhatDoesNotFailOrFailsOtherwise) {

@@ -824,9 +824,9 @@ TEST(Cuts, AFlappingLinkComesAndGoes) {
   expect_ok(run(spec));
   const RunResult steady =
       run(small(fault("kind: PARTITION target { node: 3 } duration_ms: 950", "at_ms: 500")));
-  // If n3 is cut off the whole time (`steady`), it has election timeouts. If its links come and go
-  // (`spec`), it hears from the leader often enough to have none. That run then has only one
-  // timeout, which starts the very first election.
+  // Every run has one election timeout, which starts the first election. In `steady`, n3 is cut off
+  // for a long time, so it has further timeouts. In `spec`, its links come and go, so it hears from
+  // the leader in time.
   EXPECT_GT(seen(steady, NoteKind::election_timeout), 1u);
   EXPECT_EQ(seen(run(spec), NoteKind::election_timeout), 1u);
   EXPECT_GT(seen(run(spec), NoteKind::probing), 0u);

@@ -90,6 +90,7 @@ void print_text(const ShrinkResult& result, const Size& before, const Size& afte
   fmt::print("{} after {} runs, {}.{:01} s of CPU\n",
              result.minimal ? "1-minimal" : "not minimal, the time was up", result.run_count,
              cpu / 1'000'000'000, cpu / 100'000'000 % 10);
+  if (!result.warning.empty()) fmt::print("{}\n", result.warning);
   fmt::print("written: {}\nreplay: {} run --scenario {}\n", options.out, program_name(),
              shell_word(options.out));
 }
