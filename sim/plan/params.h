@@ -23,9 +23,9 @@ Params calm_params();
 // change the values of the others.
 Params draw_params(uint64_t seed);
 
-// Makes snapshots less frequent if they are both very frequent and written in tiny pieces. Call it
-// for state machines other than the counters, whose snapshots can have hundreds of such pieces. A
-// healthy run could otherwise use up its event budget, and would be reported as a hang.
+// Adjusts random parameters for a state machine with more data than the counters. If snapshots are
+// written in tiny pieces, this function makes them less frequent. Otherwise a healthy run could
+// exceed its limit on events, and would be reported as a hang.
 void fit_to_larger_state(Params& params);
 
 // Sets one parameter. `assignment` contains its path and its value, such as

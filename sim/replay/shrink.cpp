@@ -56,8 +56,8 @@ constexpr int64_t kSmallerRunOperations = 20;
 constexpr int64_t kSmallerRunFaults = 4;
 // If a run has at least this many operations, shrinking tries to remove most of them at once.
 constexpr size_t kManyOperations = 8;
-// Looking for log indexes in requests takes a run for each number in them. So shrinking does this
-// only if at most this many operations are left.
+// lower_indexes() simulates one run for each number in each request. This is slow, so it is skipped
+// while more than this many operations are left.
 constexpr size_t kOperationsForIndexesMax = 64;
 // While a run is being shrunk, all messages on a link get the same random delay for this many
 // milliseconds (the parameter steady_ms). Normally, each message gets its own delay, and removing
@@ -594,14 +594,14 @@ class Shrinker {
         RunSpec completed;
         const SeedReport* report = outcome(changed, completed);
         if (report == nullptr || fingerprint(*report) == fingerprint_) continue;
-        // Stop after the first success, because the operations then have other positions.
+        // Stop once operations have been removed, because `position` is then out of date.
         if (reduce_operations_before(position, number)) return;
       }
     }
   }
 
-  // Removes as many operations as possible before the one at `position`, whose request contains the
-  // log index `index`. Returns false if none could be removed.
+  // The request at `position` contains the log index `index`. This function removes as many earlier
+  // operations as possible, and lowers the index to match. Returns false if it could remove none.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -907,8 +907,8 @@ class Shrinker {
     return !gave_up_;
   }
 
-  // Checks that the shrunken run still hangs if it may have `budget` events, like the original run.
-  // Returns a warning if it does not, or if no time is left for this check.
+  // Repeats the shrunken run with the original limit of `budget` events, to see whether it really
+  // hangs. Returns a warning if the run ends, or if no time is left for this check.
   std::string confirm_hang(int64_t budget) {
     step_ = "budget";
     if (accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(budget); })) return {};
