@@ -31,9 +31,9 @@ class Bytes {
   // Returns a copy of `content`. Use this instead of the constructor for short-lived bytes, such as
   // the name in a request.
   //
-  // Small Bytes objects share memory blocks, and a block is freed only when all objects in it are
-  // gone. So short-lived bytes get blocks of their own. If they shared a block with a long-lived
-  // log entry, their memory could not be freed for as long as that entry exists.
+  // Small values share memory blocks, and a block is freed only when its last value is gone. This
+  // function keeps short-lived values apart from log entries. Otherwise, a single long-lived entry
+  // could keep a block full of dead values in memory.
   static Bytes passing(std::string_view content) {
     Bytes bytes;
     if (content.empty()) return bytes;
@@ -74,10 +74,10 @@ class Bytes {
     uint32_t references;
   };
   // Values of up to this many bytes share memory blocks, so that a small log entry needs no
-  // allocation of its own. A block is freed when its last value is destroyed. This wastes little
-  // memory, because values that are created together are usually destroyed together.
+  // allocation of its own. A block is freed when its last value is destroyed.
   //
-  // With a sanitizer, the limit is 0, so that the sanitizer can check each value separately.
+  // In a build with a sanitizer, values share no blocks, so that the sanitizer can check each value
+  // separately.
 #ifdef TALLY_SANITIZED
   static constexpr uint32_t kSmall = 0;
 #else

@@ -11,7 +11,8 @@
 namespace tally {
 
 namespace detail {
-// Mixes `word` into `state`, with the final steps of the random number generator SplitMix64.
+// Returns a hash of `state` and `word`. The formula comes from the random number generator
+// SplitMix64.
 constexpr uint64_t mix(uint64_t state, uint64_t word) {
   uint64_t z = (state ^ word) + 0x9e3779b97f4a7c15ULL;
   z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9ULL;
@@ -20,10 +21,11 @@ constexpr uint64_t mix(uint64_t state, uint64_t word) {
 }
 }  // namespace detail
 
-// Returns 64 pseudo-random bits. The same arguments always give the same result, and different
-// arguments give independent results. `stream` names the purpose of the bits, and `keys` name the
-// individual case. For example, `stream` may stand for network delays, and `keys` may be the
-// numbers of a node and of a message.
+// Returns 64 pseudo-random bits that depend only on the arguments. Different arguments give
+// independent results.
+//
+// `stream` says what the bits are for, such as network delays. `keys` say which case is meant, such
+// as message 7 of node 2.
 template <class... Keys>
 constexpr uint64_t draw(uint64_t seed, uint64_t stream, Keys... keys) {
   uint64_t state = detail::mix(seed, stream);

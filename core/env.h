@@ -105,11 +105,12 @@ class Disk {
   // read.
   virtual DiskStatus read(std::string_view file, uint64_t offset, size_t length,
                           std::string& out) = 0;
-  // Locks the directory, so that no other process can use it as long as this object exists. Then
-  // syncs all files and the directory. The sync is necessary because a process that has died may
-  // have written data without syncing it. The next process reads this data and relies on it, but a
-  // power failure could still remove it. Returns false if another process holds the lock, or if an
-  // error has occurred.
+  // Locks the directory against other processes for as long as this object exists. Returns false if
+  // another process holds the lock, or on an error.
+  //
+  // Also syncs the directory and all its files, because the previous process may have died before
+  // syncing its last writes. This process will read that data and rely on it, so a power failure
+  // must not remove it.
   virtual bool lock() = 0;
 
   // ---- Asynchronous functions. They report to DiskClient::on_disk_done().

@@ -17,9 +17,9 @@
 namespace tally {
 
 struct NodeLimits {
-  // The longest time that a request may wait at this node. After this time, the node gives the
-  // request up and answers the client. The outcome is then kUnknown for a write, and kNotApplied
-  // for a read (see Outcome in core/wire/message.h).
+  // The longest time that a request may wait at this node. After this time, the node gives up, and
+  // answers a write with the outcome kUnknown and a read with kNotApplied (see
+  // core/wire/message.h).
   Duration request_timeout = std::chrono::seconds(5);
   // The largest number of requests that may wait at this node. The node refuses further requests
   // with the reason kBusy.
@@ -28,42 +28,39 @@ struct NodeLimits {
   // that would add more. It still accepts commands that change existing records.
   uint64_t record_count_max = 1'000'000;
 
-  // All nodes must apply the same values of the next four limits: session_timeout,
-  // session_count_max, key_count_max and origin_key_count_max. Otherwise the same command could
-  // succeed on one node and fail on another. So the leader writes its own values into the log,
-  // together with the commands. When a node executes a command, it uses the values from the log,
-  // and not its own options.
+  // The next four limits decide whether a command succeeds, so all nodes must use the same values
+  // for them. The leader therefore writes its values into the log, together with the commands.
+  // Every node uses the values from the log instead of its own.
 
-  // A client session ends when it has not been used for longer than this. The time is measured in
-  // log time, which is the time that the leader writes into each log entry.
+  // A client session ends if it is not used for this long. Time is measured by the timestamps that
+  // the leader writes into the log entries.
   Duration session_timeout = std::chrono::minutes(10);
-  // The largest number of open sessions. At this limit, the cluster refuses to open new sessions,
-  // and never closes old ones to make room. A part of the sessions is reserved for the nodes
-  // themselves, which need them to serve Redis clients (see usable_sessions()). Otherwise other
-  // clients could lock Redis clients out by opening too many sessions.
+  // The largest number of open sessions. At this limit, the cluster refuses to open new sessions.
+  // It never closes old ones to make room.
+  //
+  // Some sessions are reserved for Redis clients (see usable_sessions()), so that other clients
+  // cannot lock them out by opening too many.
   uint64_t session_count_max = 100'000;
   // The largest number of idempotency keys that the cluster remembers. A client sends such a key
-  // with a command, so that a repeated command is recognised and not executed twice.
+  // with a command, so that the command is not executed twice if the client repeats it.
   //
-  // New commands cannot use all of this room (see usable_keys()). The rest is for clients that ask
-  // whether their command was executed. To answer "no", the cluster must store the key, or a
-  // delayed copy of the command could still be executed.
+  // Some of this room is reserved for clients that ask "was my command executed?" (see
+  // usable_keys()).
   uint64_t key_count_max = 1'000'000;
-  // The largest number of idempotency keys (see key_count_max) that the cluster remembers for one
-  // client IP address. Further commands with new keys from that address are refused.
+  // The largest number of idempotency keys that the cluster remembers for one client IP address. At
+  // this limit, it refuses commands with new keys from that address.
   //
-  // An address also gets no new keys once it has as many as there are free places in the cluster's
-  // table of keys. For example, if 1,000 places are free, an address with 1,000 keys gets no more.
-  // So a single client cannot fill the table (see Keys::has_room_for()).
+  // When the table of keys is getting full, an address may be refused earlier, so that a single
+  // client cannot take all the remaining room (see Keys::has_room_for()).
   uint64_t origin_key_count_max = 250'000;
 
   // The largest number of commands in one log entry. Commands that reach the leader at about the
   // same time share an entry. This limit must not be above kEntryCommandCountMax.
   uint64_t entry_command_count_max = 256;
 
-  // The node takes a snapshot when it has applied log entries with this many data bytes since the
-  // last snapshot, or when snapshot_interval has passed since then. It takes no snapshot if nothing
-  // was applied.
+  // The node takes a new snapshot after it has applied snapshot_log_bytes of log data, or after
+  // snapshot_interval, whichever comes first. It takes none if it has applied nothing since the
+  // last snapshot.
   uint64_t snapshot_log_bytes = uint64_t{64} << 20;
   Duration snapshot_interval = std::chrono::minutes(30);
   // After a snapshot, the node does not delete all log entries that the snapshot covers. It keeps
@@ -75,9 +72,11 @@ struct NodeLimits {
 // Returns how many of the cluster's `count_max` sessions ordinary clients may use: 90 %. The rest
 // is reserved for the nodes themselves, which need sessions to serve Redis clients, for example.
 constexpr uint64_t usable_sessions(uint64_t count_max) { return count_max - count_max / 10; }
-// Returns how many of the cluster's `count_max` idempotency keys may be used for commands: 95 %.
-// The rest is reserved for clients that ask whether a command was executed, because the cluster may
-// have to store a key to answer them.
+// Returns how many of the `count_max` idempotency keys may be used for commands: 95 %.
+//
+// The rest is reserved for clients that ask "was my command executed?". If the answer is no, the
+// cluster must store the command's key, so that it can reject the command if it still arrives
+// later.
 constexpr uint64_t usable_keys(uint64_t count_max) { return count_max - count_max / 20; }
 
 // The upper limit of NodeLimits::entry_command_count_max.

@@ -38,9 +38,9 @@ class MapCapture {
     before_.emplace(key, value == nullptr ? std::nullopt : std::optional<Value>(*value));
   }
 
-  // Advances to the next element, in the order of the keys, and calls `use(key, value)` with the
-  // value that it had when the capture began. If the element did not exist at that time, `use` is
-  // not called. Returns false if there are no more elements.
+  // Calls `use(key, value)` for the next element, in the order of the keys. `value` is the
+  // element's value from when the capture began. If the element was added only later, this call
+  // skips it and does not call `use`. Returns false if there are no more elements.
   template <class Use>
   bool read(Use use) {
     if (!is_next_known_) next_ = last_ ? map_.upper_bound(KeyView(*last_)) : map_.begin();
@@ -72,13 +72,11 @@ class MapCapture {
   // The key of the last element that read() has returned. Empty if read() has not returned any
   // element yet.
   std::optional<Key> last_;
-  // The memory pool for the old values in before_. It is freed in one piece when the capture ends,
-  // to avoid a pause: after 100,000 values are freed one by one, the next allocation blocks the
-  // program for about 50 ms while the allocator cleans up.
+  // The memory pool for before_. With a pool, all old values are freed at once when the capture
+  // ends. Freeing 100,000 values one by one would pause the program for about 50 ms.
   std::pmr::unsynchronized_pool_resource memory_;
-  // If an element changes before read() has returned it, its old value is kept here, so that read()
-  // can still return the old value. An empty optional means that the element did not exist when the
-  // capture began.
+  // The old values of the elements that have changed before read() reached them. The value nullopt
+  // means that the element did not exist when the capture began.
   std::pmr::map<KeptKey, std::optional<Value>, std::less<>> before_{&memory_};
 };
 

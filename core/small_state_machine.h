@@ -12,9 +12,9 @@ namespace tally {
 
 class SmallStateMachine : public StateMachine {
  public:
-  // Returns the whole state as bytes. Equal states must give equal bytes. When a snapshot is
-  // loaded, load() gets these bytes in a single call. If the bytes are empty, load() is not called
-  // at all, so return an empty string only for the initial state.
+  // Returns the whole state as bytes, which load() later gets in a single call. Equal states must
+  // give equal bytes. Only the initial state may be saved as an empty string, because load() is not
+  // called in that case.
   virtual std::string save() const = 0;
 
   uint64_t hash() const final;

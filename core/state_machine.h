@@ -32,10 +32,10 @@ namespace tally {
 class SnapshotSource {
  public:
   virtual ~SnapshotSource() = default;
-  // Sets `item` to the next item. Returns false if there are no more items. The node applies no
-  // commands while this function runs, so the function should return quickly. If it needs more time
-  // to find the next item, it may leave `item` empty and return true. The caller then calls it
-  // again.
+  // Sets `item` to the next item. Returns false if there are no more items.
+  //
+  // This function should be quick, because the node applies no commands while it runs. If it needs
+  // more time, it can return true and leave `item` empty. It is then called again.
   // REQUIRES: `item` is empty.
   virtual bool read(std::string& item) = 0;
 };
@@ -54,12 +54,11 @@ class StateMachine {
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state
   // machine that does not override this function has no such limit.
   virtual uint64_t record_count() const { return 0; }
-  // Returns how many records `command` would add to the current state. The caller uses this to
-  // check whether the command fits: there is room for `enough` more records.
+  // Returns how many records `command` would add to the state. The caller uses this to check
+  // whether the command fits.
   //
-  // If the command certainly fits, the result may be a quick overestimate of at most `enough`. For
-  // example, if there is room for 100 records and the command adds at most 5, the function may
-  // simply return 5.
+  // `enough` is the number of records for which there is still room. To save time, the function may
+  // return an overestimate, as long as that is not above `enough`.
   // REQUIRES: command_error(command) is empty.
   virtual uint64_t added_record_count(std::string_view command, uint64_t enough) const {
     static_cast<void>(command), static_cast<void>(enough);

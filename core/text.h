@@ -12,9 +12,9 @@
 
 namespace tally {
 
-// Returns the size of the first character of `text`, in bytes. Returns 0 if `text` does not begin
-// with valid UTF-8. Table 3-7 of the Unicode standard defines what is valid: no encoding may be
-// longer than necessary, and there are no surrogates and nothing above U+10FFFF.
+// Returns the size in bytes of the first character of `text`, or 0 if that character is not valid
+// UTF-8. Overlong encodings, surrogates and values above U+10FFFF are not valid (see Table 3-7 of
+// the Unicode standard).
 // REQUIRES: !text.empty()
 size_t utf8_sequence_bytes(std::string_view text);
 

@@ -49,9 +49,10 @@ using NodeId = Tagged<struct NodeIdTag>;
 // The number that identifies the sender or receiver of a message. For a node, it equals the NodeId.
 // For a client's connection, it is kFirstClient or higher.
 using Endpoint = Tagged<struct EndpointTag>;
-// A client's IP address, as used for the limits per address. It is the whole IPv4 address, or the
-// first 64 bits of an IPv6 address, because a computer can usually choose the other 64 bits freely.
-// 0: the address is not known, or the limits do not apply to this client.
+// Identifies a client's computer, for the limits that apply to each IP address. It is the whole
+// IPv4 address, or the first half of an IPv6 address. (A computer can usually choose the second
+// half freely.) 0 means that the address is unknown, or that the client is exempt from these
+// limits.
 using Origin = Tagged<struct OriginTag>;
 
 // A 128-bit value that is unique in practice: either random bits, or the hash of a text.

@@ -27,12 +27,11 @@ std::string quoted(std::string_view bytes) {
   return text + (bytes.size() > kTextBytesMax ? "\"..." : "\"");
 }
 
-// Describes the first command in the data of the log entry `index`, and says how many other
-// commands the entry contains.
+// Describes the first command in the log entry `index`, and says how many more commands the entry
+// contains.
 //
-// The text contains no secrets, so that people can share it when they ask for help. It shows the
-// number of a session, but not the session's secret. It also leaves out the key that a client may
-// have chosen to identify its request, because anybody who knows that key can block the request.
+// The text leaves out session secrets and idempotency keys, so that people can safely share it when
+// they ask for help. Anybody who knows an idempotency key could block its request.
 std::string commands_text(uint64_t index, std::string_view data) {
   std::string text;
   size_t count = 0;

@@ -20,9 +20,9 @@ namespace tally {
 
 // The version of the log's format. This program refuses a log with any other version.
 inline constexpr uint64_t kLogFormatVersion = 10;
-// The smallest allowed size of a segment file, in bytes. A shorter file must be damaged. A crash
-// cannot explain it, because a segment file gets its final name only after it was filled with zeros
-// and synced.
+// The smallest allowed size of a segment file, in bytes. A shorter file is damaged. Even a crash
+// cannot leave a short file, because a segment gets its final name only when it has its full size
+// on disk.
 inline constexpr uint64_t kSegmentBytesMin = 1024;
 inline constexpr size_t kSegmentRecordBytes = record_bytes(112);
 inline constexpr size_t kBatchRecordBytes = record_bytes(48);
@@ -39,9 +39,9 @@ struct LogPosition {
   friend auto operator<=>(const LogPosition&, const LogPosition&) = default;
 };
 
-// The first record of a segment file (type kSegment). It is written together with the segment's
-// first batch, and only after the previous segment was synced. So if the header exists, recovery
-// knows that the log was durable up to `previous_end`.
+// The first record of a segment file (type kSegment). The node writes it together with the
+// segment's first batch, after it has synced the previous segment. The header therefore proves that
+// the log was durable up to `previous_end`.
 struct SegmentHeader {
   uint64_t number = 0;  // the segment's number, which is also in the file's name
   Identity identity;    // the same in all segments of a data directory
@@ -54,17 +54,17 @@ struct SegmentHeader {
   // The size of the file when it was created and filled with zeros. If the file is shorter than
   // this, it has lost its end, so the log is damaged.
   uint64_t file_bytes = 0;
-  // True if the node found its log damaged, and began a new log with this segment. Recovery then
-  // ignores all earlier files, and previous_end is {0, 0}. The new log continues after the entry
-  // `last`. When the repair is complete, the node writes a record of type kWhole.
+  // True if this segment begins a new log, because the node found its old log damaged. Recovery
+  // then ignores all earlier files, and previous_end is {0, 0}. A later record of type kWhole marks
+  // the end of the repair.
   bool begins_repair = false;
 };
 
 // The first record of a batch (type kBatch). A batch is a group of records that the node writes to
 // its log together. It is atomic: after a crash, recovery uses all of its records or none of them.
 struct BatchHeader {
-  // The position in the log at which this header was written. A header that is found anywhere else
-  // is a stray copy, and recovery does not treat it as the beginning of a batch.
+  // The position in the log at which this header was written. If recovery finds the header anywhere
+  // else, it knows that the header is only a copy and does not begin a batch.
   LogPosition own;
   // The id of the data directory. Clients do not know this id. So even if the data of a command
   // looks like a batch header, recovery cannot mistake it for one.
@@ -82,10 +82,9 @@ struct BatchHeader {
   // The node's term and vote at the end of this batch. Because every batch header contains them,
   // the newest header is enough to know both.
   HardState hard_state;
-  // The number of this batch. The numbers begin at 1 and keep growing for the whole life of the
-  // data directory, even when a damaged log is replaced. Other nodes remember this node's newest
-  // number. If somebody restores an old copy of the directory, its numbers are too low, which
-  // exposes it as outdated.
+  // The number of this batch, counted from 1. The numbers keep growing even when a damaged log is
+  // replaced. Other nodes remember this node's newest number, so that an old backup of the data
+  // directory can be recognised by its lower numbers.
   uint64_t number = 0;
 };
 

@@ -13,8 +13,8 @@
 namespace tally {
 namespace {
 
-// How many bytes of a file are read to find the segment header. This is more than a header of this
-// version has, because a later format version may have a longer header.
+// How many bytes recovery reads from the start of a file to get the segment header. The number is
+// generous, because a later version of the format may have a longer header.
 constexpr size_t kHeaderReadBytes = 4096;
 
 // Returns the size of `bytes` without the zeros at their end.
@@ -30,9 +30,9 @@ uint64_t used_bytes(std::string_view bytes) {
   return end;
 }
 
-// Returns the last part of the message that reports a damaged log. This part tells the operator
-// when the node will be repaired: as soon as a quorum of the other nodes answers, or all of them if
-// the node has also lost its term and vote.
+// Returns the sentence that tells the operator when the damaged log will be repaired. Normally, a
+// quorum of the other nodes must answer first. If the node has also lost its term and vote, all of
+// them must answer.
 std::string_view outlook(const HardState& hard_state) {
   return hard_state.voted_for == kForgottenVote
              ? "term and vote are lost, too, so the node is repaired as soon as all other nodes "
@@ -78,9 +78,8 @@ class LogRecovery {
     // always damage, because an interrupted write cannot produce such records.
     kWrong,
   };
-  // Each batch header records how far the log was synced when the batch was written. A Claim holds
-  // this information from one valid header: the log was durable up to the position `proven`. `file`
-  // and `offset` say where the header is.
+  // What one batch header says about the log: everything before the position `proven` had been
+  // synced when the batch was written. `file` and `offset` say where this header is.
   struct Claim {
     LogPosition proven;
     std::string file;
@@ -141,16 +140,14 @@ class LogRecovery {
   LogPosition end_;
   // The newest entry that has been replayed.
   EntryMark last_;
-  // How far the log is known to have been synced. Every batch header records how far the log was
-  // synced when the batch was written, and this is the highest such position in the headers after
-  // end_. If it lies beyond end_, data that was once durable is missing, so the log is damaged.
+  // How far the log had been synced, according to the batch headers that were found after the last
+  // valid batch. If this is beyond end_, durable data is missing, and the log is damaged.
   Claim claim_;
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
   size_t first_ = 0;
-  // True once recovery has checked the headers of the files and has begun to read the entries. From
-  // then on, a report of damage can name the first affected log index, which is the one after
-  // `last_`.
+  // True once recovery has begun to read the log entries. If it finds damage from then on, it knows
+  // which entry is affected first: the one after `last_`.
   bool replaying_ = false;
   // The positions at which the disk has reported a read error.
   std::vector<LogPosition> unreadable_;
@@ -203,9 +200,8 @@ Recovered LogRecovery::run(LogTail& tail) {
 
 // ---- Damage, and what is needed for a repair ----
 
-// Called for each header that recovery finds. Remembers the term and vote from the newest header,
-// and the highest batch number. `at` is the position of the header. `batch` is the batch number for
-// a batch header, and 0 for a segment header.
+// Called for each header that recovery finds, with its position `at`. Remembers the term and vote
+// of the newest header, and the highest batch number. For a segment header, `batch` is 0.
 void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
   newest_batch_ = std::max(newest_batch_, batch);
   if (at < newest_) return;
@@ -223,8 +219,8 @@ bool LogRecovery::check_readable() {
   return true;
 }
 
-// Reports damage if the log ends too early: its last batch has a lower number than known_batch_, a
-// batch that is known to have been written.
+// Reports damage if the log ends before the batch known_batch_, which this node is known to have
+// written.
 bool LogRecovery::check_reach() {
   if (last_batch_ >= known_batch_) return true;
   return damaged(
@@ -237,10 +233,9 @@ bool LogRecovery::check_reach() {
                         last_batch_, known_batch_));
 }
 
-// Prepares a new, empty log to replace the damaged one. The node's term and vote are copied from
-// the newest valid header in the old files. If there is no such header, or a newer one may have
-// been lost in the damage, the node cannot know how it last voted. Its vote is then set to
-// kForgottenVote.
+// Prepares a new, empty log to replace the damaged one. Takes the node's term and vote from the
+// newest valid header in the old files. If the damage may have destroyed a newer header, the node
+// cannot know how it last voted, so its vote is set to kForgottenVote.
 void LogRecovery::prepare_repair(LogTail& tail) {
   for (const SegmentFile& file : files_) {
     if (file.started) see_header({file.number, 0}, file.header.hard_state, 0);
@@ -288,8 +283,8 @@ void LogRecovery::tell_damage() {
 }
 
 // Returns a text such as "at index 42", which tells the user where in the log the damaged `segment`
-// begins. This is for damage that is found before the log has been read, so the function first
-// reads the earlier segments to learn the index.
+// begins. The log has not been read yet at this point, so the function reads the earlier segments
+// to find the index.
 std::string LogRecovery::index_before(uint64_t segment) {
   chain_.clear();
   const SegmentFile* next = nullptr;
@@ -394,9 +389,8 @@ void LogRecovery::check_identity(const SegmentFile& file) {
   result_.identity = found;
 }
 
-// Checks that no segment number is missing, and that each segment continues the previous one. Files
-// without a valid segment header are skipped, because a write that a crash has interrupted can
-// leave such a file behind.
+// Checks that no segment is missing, and that each segment continues the previous one. Skips files
+// without a valid header, because a crash can leave such a file behind.
 bool LogRecovery::check_chain() {
   // The first segment of a log can have any number, because compaction removes the oldest segments.
   uint64_t expected_number = files_.empty() ? 1 : files_[first_].number;
@@ -602,10 +596,9 @@ void LogRecovery::apply_batch() {
   if (batch_entries_.empty()) return;
   const LogIndex first = batch_entries_.front().index;
   if (first <= result_.base.index) {
-    // The batch overwrites all entries that were recovered so far, and also earlier ones that
-    // compaction has removed. The log now begins with this batch, so `base` becomes the entry just
-    // before it. That entry is gone and its term is unknown, so use 0 for now. join_snapshot()
-    // later replaces `base` with the snapshot's last entry.
+    // The batch replaces all entries that were recovered so far, so the log now begins with this
+    // batch. The entry before it was removed by compaction, and its term is unknown. Use the term 0
+    // until join_snapshot() sets `base` to the snapshot's last entry.
     result_.base = EntryMark{first - 1, Term(0), LogTime(0)};
     result_.entries.clear();
   } else {
@@ -618,12 +611,11 @@ void LogRecovery::apply_batch() {
 
 // ---- What follows the last valid batch ----
 
-// Finds out how much of the log had been synced, by scanning content_ for batch headers from the
-// offset `from` on. Each header says up to which position the log was synced when the batch was
-// written. The highest such position is stored in claim_.
+// Scans content_ for batch headers, from the offset `from` on. Each header says how far the log had
+// been synced when it was written. Stores the highest of these positions in claim_.
 //
-// A client's command could contain bytes that look like a header. So a header is accepted only if
-// it contains its own position and the id of the data directory, which clients do not know.
+// A client's command could imitate a header. So a header is accepted only if it contains its own
+// position and the id of the data directory, which clients do not know.
 void LogRecovery::collect_claims(const SegmentFile& file, uint64_t from) {
   const std::string_view content = content_;
   for (uint64_t at = from; at + kBatchRecordBytes <= content.size(); at += kRecordAlignment) {
@@ -758,9 +750,8 @@ void join_snapshot(const Identity& expected, const std::string& damage, LogTail&
     result.entries.clear();
     tail.reset_owed = true;
   } else if (result.base.index > LogIndex(0) && result.base.term == Term(0)) {
-    // Raft needs the term of the entry just before the start of the log, but this term is unknown.
-    // The snapshot does record the term of its own last entry. So drop the entries that the
-    // snapshot covers, and let the log start right after the snapshot.
+    // Raft needs the term of the entry just before the log, but that term is unknown here. So let
+    // the log begin right after the snapshot's last entry, whose term is known.
     result.entries.erase(
         result.entries.begin(),
         result.entries.begin() + static_cast<std::ptrdiff_t>(covered.index - result.base.index));

@@ -32,12 +32,11 @@ namespace tally {
 struct LogTail {
   // The end of the last valid batch. {0, 0} if the log has no segment yet.
   LogPosition end;
-  // The size of the segment file in which the log ends, or 0 if the next write must begin a new
-  // segment. A new segment is needed if there is none yet, or if an interrupted write has left
-  // bytes after `end`.
+  // The size of the segment file in which the log ends. 0: the next write must begin a new segment,
+  // because there is none yet or because a crash has left an unfinished write in the last one.
   uint64_t capacity = 0;
-  // The highest number of any segment file, apart from a spare file that is filled with zeros and
-  // not in use yet (see `has_spare`).
+  // The highest number of any segment file, not counting an unused file that was prepared in
+  // advance (see `has_spare`).
   uint64_t last_number = 0;
   // One segment of the log: its number, and the index of the last log entry before this segment.
   struct Begun {
@@ -53,9 +52,8 @@ struct LogTail {
   uint64_t last_batch = 0;
   // The newest entry that the log itself contains. A snapshot can cover newer entries.
   EntryMark last;
-  // True if the log does not connect to the snapshot, because it lacks the last entry that the
-  // snapshot covers. The next write must then discard the log's entries, and continue directly
-  // after the snapshot.
+  // True if the log lacks the snapshot's last entry, and so does not continue the snapshot. The
+  // next write must then discard the log, and begin a new one right after the snapshot.
   bool reset_owed = false;
   // True if the next file of the log (the spare segment) is ready. Its number is last_number + 1,
   // it has the right size, and it contains only zeros.
@@ -68,21 +66,20 @@ struct LogTail {
 };
 
 // Reads the log and finds out whether it is damaged. Blocks until it has finished.
-// - `expected` says to which node the log must belong.
-// - `segment_bytes` is the size of a segment file. An empty file that was prepared for the next
-//   segment is used only if it has this size.
-// - `known_batch` is the number of a batch that is known to have been written. If the log ends
-//   before this batch, it is damaged.
+// - `expected` names the node to which the log must belong.
+// - `segment_bytes` is the size that a new segment file must have.
+// - `known_batch` is the number of a batch that was certainly written. A log that ends before this
+//   batch is damaged.
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 
-// Makes the recovered log fit the snapshot in `result`:
-// - If the log ends before the snapshot's last entry, or has a different entry there, its entries
-//   are dropped. The log then continues after the snapshot.
-// - If entries are missing between the snapshot and the start of the log, the result is kDamaged.
+// Checks that the recovered log continues the snapshot in `result`:
+// - If the log lacks the snapshot's last entry, the log is dropped and begins again after the
+//   snapshot.
+// - If entries are missing between the snapshot and the log, the result is kDamaged.
 //
-// `expected` is the identity of the node. `damage` describes any newer snapshots that could not be
-// used, and is otherwise empty.
+// `expected` is the identity of the node. `damage` describes the newer snapshots that were skipped
+// as damaged, if any.
 void join_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
                    Recovered& result);
 

@@ -33,8 +33,8 @@ void SegmentFiles::start(const LogTail& tail) {
 // ---- Adding segments
 
 uint64_t SegmentFiles::add(const LogPosition& log_end, LogIndex last_before) {
-  // The new segment gets the next unused number. The newest file (last_number_) is not always the
-  // newest segment: a large write may already have added segments that have no file yet.
+  // Use the next free number. Looking at the existing files (last_number_) is not enough, because a
+  // large write may already have added segments that have no file yet.
   const uint64_t number = std::max(last_number_, log_end.segment) + 1;
   begun_.push_back({number, last_before});
   return number;
@@ -61,12 +61,11 @@ void SegmentFiles::prepare_spare(const LogPosition& log_end) {
   }
 }
 
-// Returns true if it is time to write the next chunk of zeros to the spare segment, the file that
-// the log will use next.
+// Returns true if it is time to write more zeros to the next segment file.
 //
-// Writing all the zeros at once could delay a sync of the log by almost a second. So they are
-// written little by little as the log grows. The spare segment is ready when the log has used about
-// half of the free space in its current file.
+// Writing all the zeros at once could delay a sync of the log by almost a second, so they are
+// written little by little as the log grows. The aim is to have the next file ready when the
+// current one is about half full.
 bool SegmentFiles::spare_is_due(const LogPosition& log_end) const {
   if (log_end.segment > last_number_) return true;
   const uint64_t left = segment_bytes_ - std::min(segment_bytes_ - 1, resumed_at_);
@@ -90,9 +89,10 @@ void SegmentFiles::fill_spare() {
 
 // ---- Removing segments
 
-// Removes one segment file that is no longer needed, if there is one. This includes files without a
-// valid header, which are left behind when a crash interrupts the first write to a segment. Such a
-// file is no longer needed once the segment before it is not needed either.
+// Removes one segment file that is no longer needed, if there is one.
+//
+// A crash can leave behind a segment file without a valid header. Such a file is removed after the
+// segment before it.
 void SegmentFiles::maybe_remove() {
   if (removing_ != Removing::kNothing) return;
   if (!obsolete_.empty()) {

@@ -33,17 +33,15 @@ class SegmentFiles {
   uint64_t open_number() const { return open_number_; }
   // Returns the name of the file to which the log is being written.
   const std::string& open_name() const { return open_name_; }
-  // Adds a segment to the log, and returns its number. `log_end` is the position at which the log
-  // ends so far, and `last_before` is the index of its last entry. Nothing can be written to the
-  // new segment until open_next() has opened its file.
+  // Adds a segment to the log, and returns its number. `log_end` is the current end of the log, and
+  // `last_before` is the index of the log's last entry. Call open_next() before writing to the new
+  // segment.
   uint64_t add(const LogPosition& log_end, LogIndex last_before);
-  // Opens the next segment, so that the log can be written to its file. Returns false if this file
-  // is not ready yet. When the file is ready, on_disk_done() returns kReady, and the caller must
-  // call open_next() again.
+  // Opens the next segment file for writing. Returns false if the file is not ready yet. In that
+  // case, call this function again when on_disk_done() has returned kReady.
   bool open_next(const LogPosition& log_end);
-  // Does a little more work on the next log file, which is filled with zeros while the current one
-  // fills up. Does nothing if enough zeros have been written for now. Call this after each sync of
-  // the log and not before it, so that the sync need not wait for the zeros.
+  // Continues to fill the next segment file with zeros, if more zeros are due. Call this right
+  // after each sync of the log, so that the sync does not have to wait for the zeros.
   void prepare_spare(const LogPosition& log_end);
 
   // ---- Removing segments
@@ -51,8 +49,8 @@ class SegmentFiles {
   // Records that the log entries up to `base` are no longer needed. maybe_remove() can then remove
   // the segments that contain only such entries.
   void release(LogIndex base) { released_ = std::max(released_, base); }
-  // Returns true if there are still files of a damaged log that a new log has replaced. These files
-  // must not be removed before the repair of this node is complete.
+  // Returns true if the files of an old, damaged log still exist. They must stay until this node
+  // has been repaired.
   bool has_obsolete() const { return !obsolete_.empty(); }
   // Removes one segment that is no longer needed, if there is one. The removal is durable when
   // on_disk_done() returns kRemoved.
@@ -123,9 +121,9 @@ class SegmentFiles {
 
   uint64_t open_number_ = 0;
   std::string open_name_;
-  // How many bytes of the open segment were already used when the node started. 0 if the segment
-  // was opened after the start. spare_is_due() uses this number to prepare the next segment faster
-  // if the open one was already nearly full.
+  // How many bytes of the current segment were already used when the node started, or 0 if the
+  // segment was opened later. The fuller the segment was, the faster the next one must be prepared
+  // (see spare_is_due()).
   uint64_t resumed_at_ = 0;
   // The number of the log's newest segment file. The spare segment, which is prepared in advance
   // and not in use yet, has the number last_number_ + 1.

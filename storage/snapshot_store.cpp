@@ -18,8 +18,8 @@ constexpr std::string_view kTemporaryName = "snapshot.new";
 constexpr size_t kHeaderWord = sizeof(uint64_t);
 constexpr size_t kHeaderWords = 5;
 constexpr size_t kEndBytes = record_bytes(0);
-// While a new snapshot is written, its file is synced each time it has grown by this many bytes. So
-// a sync of the log, which uses the same disk, never has to wait for much more data than this.
+// A new snapshot file is synced each time it has grown by this many bytes. Otherwise, a lot of
+// unsynced data could pile up and delay the syncs of the log, which uses the same disk.
 constexpr uint64_t kSyncBytes = uint64_t{1} << 20;
 // Disk calls with this token or a higher one read pieces for read_piece(). All other calls have
 // lower tokens.
@@ -317,10 +317,9 @@ void SnapshotStore::read_back() {
                    token_for(Step::kReadBack));
 }
 
-// A new snapshot file is verified by reading it back, one record at a time. Returns true if the
-// record that was just read is correct: it is undamaged, it has the expected number, and its hash
-// matches the pieces read so far. At the last record, the hash must also match the snapshot that
-// was written.
+// Checks one record that was read back from the new snapshot file. Returns true if the record is
+// undamaged, and has the expected number and hash. At the last record, the function also checks the
+// hash of the whole snapshot.
 bool SnapshotStore::is_as_written() {
   RecordView record;
   size_t consumed = 0;

@@ -41,8 +41,7 @@ struct SnapshotContent {
   Identity identity;
   SnapshotId id;
   std::vector<std::string> pieces;
-  // The file offset at which each piece's record begins. One extra element gives the offset of the
-  // record that ends the file.
+  // The offsets of the pieces in the file, followed by the offset of the record that ends the file.
   std::vector<uint64_t> offsets;
 };
 // Reads the first record of a snapshot file. It contains the version of the format, the node to
@@ -57,12 +56,12 @@ class SnapshotStore {
  public:
   explicit SnapshotStore(Disk& disk) : disk_(disk) {}
 
-  // Reads the newest undamaged snapshot into result.snapshot and result.pieces, and blocks until
-  // this is done. Returns a description of the newer snapshots that were skipped as damaged, or ""
-  // if there were none.
+  // Reads the newest undamaged snapshot into result.snapshot and result.pieces. Blocks until this
+  // is done. Returns a description of the damaged snapshots that it has skipped, or "" if there
+  // were none.
   //
-  // A snapshot with another format version is not damaged, so it is not skipped. Instead, this
-  // function sets result.outcome to kRefused and explains why in result.message.
+  // If it finds a snapshot in another format version, it stops, sets result.outcome to kRefused,
+  // and explains why in result.message.
   std::string recover(const Identity& expected, Recovered& result);
   // Prepares the store for use. Call this once, after recover() and before the functions below.
   // `identity` names the node that owns the directory, and is written into each new snapshot.
@@ -81,9 +80,8 @@ class SnapshotStore {
   // the SnapshotStore.
   static constexpr DiskToken kFirstToken = 1 << 8;
   void on_disk_done(DiskToken token, DiskStatus status);
-  // Returns true if the disk call with this token was a sync of a snapshot, even if that snapshot
-  // was dropped in the meantime. Wal asks this because a failed sync of a snapshot stops the log,
-  // too.
+  // Returns true if `token` belongs to a sync of a snapshot, including an abandoned one. Wal needs
+  // to know this, because it stops the log after any failed sync.
   static bool is_sync(DiskToken token);
 
  private:
@@ -111,8 +109,7 @@ class SnapshotStore {
     std::string bytes;
   };
 
-  // Returns the token for the disk call that the caller makes next, and records that a call is in
-  // flight.
+  // Records that a disk call is about to begin, and returns the token for that call.
   DiskToken token_for(Step step) {
     in_flight_ = true;
     return kFirstToken + (generation_ << 8) + static_cast<DiskToken>(step);
@@ -131,8 +128,8 @@ class SnapshotStore {
   StorageClient* client_ = nullptr;
 
   std::optional<SnapshotId> newest_;
-  // The file offset at which each piece's record begins in the newest snapshot. One extra element
-  // gives the offset of the record that ends the file.
+  // The offsets of the pieces in the file of the newest snapshot, followed by the offset of the
+  // record that ends the file.
   std::vector<uint64_t> offsets_;
   // The names of old or damaged snapshot files. The store removes these files as soon as it has
   // written a new snapshot and read it back without errors.
@@ -140,9 +137,8 @@ class SnapshotStore {
 
   // ---- The snapshot that is being written
 
-  // Identifies the current attempt to write a snapshot. It grows whenever a snapshot is begun or
-  // dropped. The token of each disk call contains this number, so the store can recognise and
-  // ignore calls that belong to a dropped snapshot.
+  // Numbers the attempts to write a snapshot. Each disk call carries this number in its token, so
+  // that the store can ignore late results that belong to an abandoned attempt.
   uint64_t generation_ = 0;
   // True if the temporary file exists. It contains the new snapshot, and is renamed when the
   // snapshot is complete.
@@ -163,9 +159,8 @@ class SnapshotStore {
   // The hash of all snapshot pieces that the store has read again so far.
   uint64_t read_back_hash_ = 0;
 
-  // Buffers that the disk is still using, although their snapshot has been abandoned. Each buffer
-  // is kept here until its disk call completes. The key is the value that generation_ had for that
-  // snapshot, so that the right buffer is freed even if the calls complete out of order.
+  // The buffers of abandoned snapshots that the disk is still using. Each buffer must stay alive
+  // until its disk call completes. The map is indexed by the generation_ of the snapshot.
   std::map<uint64_t, std::unique_ptr<std::string>> retired_;
 
   // The reads that are in progress. The disk writes the data of each read into Read::bytes, so the

@@ -54,9 +54,9 @@ void Wal::write(const StorageWrite& write) {
   CHECK(!busy_, "a second write in flight");
   busy_ = true;
   if (!failure_.empty()) {
-    // The log has already failed, so this write must fail, too. But write() must never call its
-    // caller back directly. So start a harmless disk call, and let on_disk_done() report the
-    // failure when that call completes.
+    // The log has already failed, so this write must fail too. The failure must not be reported
+    // before write() returns. So start a harmless disk call, and report the failure when that call
+    // completes.
     disk_.sync_directory(kRefusal);
     return;
   }
@@ -67,8 +67,8 @@ void Wal::write(const StorageWrite& write) {
 
 // ---- Encoding ----
 
-// Encodes the write as one or more parts, each of which is one disk write. Stores them in parts_,
-// and moves end_ to the position after them.
+// Encodes `write` and splits it into parts_, with one part for each disk write. Advances end_ past
+// the last part.
 void Wal::encode(const StorageWrite& write) {
   buffer_.clear();
   parts_.clear();
@@ -105,9 +105,8 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   Part part;
   part.begin = buffer_.size();
   const LogPosition proven = end_;
-  // Begin a new segment if the batch does not fit into the current one. The exception is a segment
-  // that is still empty, because a new one would be no larger. In that case, the batch simply makes
-  // the file longer.
+  // Begin a new segment if the batch does not fit into the current one. If the current segment is
+  // still empty, a new one would have no more room, so let the batch make the file longer instead.
   const bool fits = end_.offset + kBatchRecordBytes + body_bytes + reserved <= capacity_ ||
                     (capacity_ > 0 && end_.offset == kSegmentRecordBytes);
   if (!fits) encode_segment_header();
@@ -146,10 +145,10 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   return last;
 }
 
-// If this write must discard the whole log because a snapshot replaces it, returns the snapshot's
-// last entry. The new log begins after that entry. Otherwise, returns nullopt. The log is discarded
-// if `write` asks for it, or if recovery has found that the log does not contain the snapshot's
-// last entry.
+// Decides whether this write must discard the whole log because a snapshot has replaced it. If so,
+// returns the snapshot's last entry, after which the new log begins. Otherwise, returns nullopt.
+//
+// Either `write` or recovery can ask for the log to be discarded.
 std::optional<EntryMark> Wal::reset_of(const StorageWrite& write) {
   const std::optional<EntryMark> reset = write.reset ? write.reset : reset_owed_;
   reset_owed_.reset();
@@ -244,9 +243,9 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
   }
   const Token token = static_cast<Token>(disk_token);
   if (token == kLogWrite && status == DiskStatus::kNoSpace) {
-    // The disk is full, so wait until try_again() repeats the write. This is safe, because nothing
-    // that was acknowledged depends on this write. Only writes are repeated: a sync that reports a
-    // full disk stops the log, like any other failed sync.
+    // The disk is full, so wait until try_again() repeats the write. Repeating a write is safe,
+    // because its data has not been acknowledged yet. A failed sync, in contrast, always stops the
+    // log.
     log_waits_ = true;
     return;
   }

@@ -37,9 +37,8 @@
 
 namespace tally {
 
-// Returns the size of the reserve at the end of each log file (segment), in bytes. Only hard states
-// (term and vote) and no-ops may use this space, so that a node can still vote when the disk is
-// full.
+// Returns how many bytes are reserved at the end of each segment file. Only the term, the vote and
+// no-op entries may use this space, so that elections still work when the disk is full.
 constexpr uint64_t segment_reserve_bytes(uint64_t segment_bytes) {
   constexpr uint64_t kMost = uint64_t{64} << 10;  // enough for some hundred hard states
   return segment_bytes / 4 < kMost ? segment_bytes / 4 : kMost;
@@ -51,10 +50,9 @@ struct WalConfig {
   // The largest size of a batch, which is what the node writes and syncs at once. A larger write is
   // divided into several batches.
   uint64_t batch_bytes_max = uint64_t{4} << 20;
-  // Lets recovery notice that the end of the log is missing, for example because somebody has
-  // restored an old backup. The log is written in numbered batches, and is known to have reached
-  // this number. If it now ends earlier, it is treated as damaged and is repaired. The number comes
-  // from the file NODE or from another node. 0: not known.
+  // The number of a batch that this node is known to have written, or 0. The number comes from the
+  // file NODE or from another node. If the log ends before this batch, recovery treats it as
+  // damaged. This happens, for example, if somebody has restored an old backup.
   uint64_t known_batch = 0;
 };
 
@@ -64,18 +62,17 @@ class Wal final : public Storage, private DiskClient {
   // REQUIRES: config.segment_bytes >= kSegmentBytesMin.
   Wal(Disk& disk, const WalConfig& config);
 
-  // Locks the directory, becomes the disk's client, and reads the log. This function writes
-  // nothing. `expected` says to which node the directory should belong. If the directory is empty,
-  // the first write() stores this information.
+  // Locks the data directory, registers for the disk's callbacks, and reads the log. Writes
+  // nothing. `expected` names the node to which the directory should belong. If the directory is
+  // empty, the first write() stores `expected` in it.
   Recovered recover(const Identity& expected, StorageClient* client) override;
 
-  // Writes `write` to the log, and tells the client when it is durable. After a disk call has
-  // failed, every write fails and changes nothing.
+  // Writes `write` to the log, and tells the client when it is durable. Once a disk call has
+  // failed, all later writes fail too.
   //
   // A write that fits into one batch is atomic: after a crash, recovery finds all of it or nothing.
-  // A larger write is split, so a crash may leave only its first part, but never old entries after
-  // new ones. A batch holds at most batch_bytes_max bytes, and must fit into a segment without the
-  // space that is reserved for votes.
+  // A larger write is split into several batches (see batch_bytes_max). A crash may then lose the
+  // later batches, but never leaves old entries after new ones.
   void write(const StorageWrite& write) override;
 
   void begin_snapshot(const EntryMark& last) override { snapshots_.begin(last); }
@@ -107,8 +104,8 @@ class Wal final : public Storage, private DiskClient {
   // The tokens that identify Wal's own disk calls. Wal passes a token with each call, and the disk
   // hands it back when the call completes. At most one of these calls is in flight at a time.
   enum Token : DiskToken { kLogWrite = 1, kLogSync, kRefusal };
-  // A single disk write. It consists of one batch, preceded by the segment's header if the batch
-  // begins a new segment. Its bytes are in buffer_, starting at position `begin`.
+  // One disk write, which contains one batch. If the batch begins a new segment, the segment's
+  // header comes first. The bytes are in buffer_, from the position `begin` on.
   struct Part {
     LogPosition at;
     size_t begin = 0;
@@ -137,8 +134,8 @@ class Wal final : public Storage, private DiskClient {
   StorageClient* client_ = nullptr;
   // True if recover() has read the log and has not refused it. Only then may the log be written.
   bool writable_ = false;
-  // True while a damaged log is being repaired. It becomes false when Wal prepares the write that
-  // marks the repair as complete, without waiting until that write is durable.
+  // True while a damaged log is being repaired. It is cleared as soon as Wal begins the write that
+  // ends the repair.
   bool repairing_ = false;
   // True if the log is damaged, so that the next batch must begin a new log.
   bool repair_owed_ = false;
@@ -154,9 +151,8 @@ class Wal final : public Storage, private DiskClient {
   HardState hard_state_;
   uint64_t last_batch_ = 0;  // the number of the newest batch
   EntryMark last_;           // the newest entry
-  // Set if recovery has found that the log does not contain the snapshot's last entry. The value
-  // identifies that entry. The next write then discards the old log, and begins a new one after the
-  // snapshot.
+  // Set if recovery has found that the log lacks the snapshot's last entry. The next write then
+  // discards the log, and begins a new one after that entry, which is stored here.
   std::optional<EntryMark> reset_owed_;
   // The position of the next batch.
   LogPosition end_;

@@ -36,8 +36,8 @@ TALLYSIM = str(BIN / "tallysim")
 
 OK, VIOLATION, USAGE, ENVIRONMENT, UNDECIDED = range(5)
 
-# A parameter for a small run, which takes about 20 ms. Many tests pass it to check that tallysim
-# includes it in the command that it prints for repeating a run.
+# Options that make a run small, so that it takes about 20 ms. Many tests also check that tallysim
+# includes these options when it prints the command for repeating a run.
 SMALL = ["--set", "workload.names=3"]
 # This parameter allows fewer events than any run needs. So the simulator reports every run as a
 # violation of the kind `hang`.
@@ -50,8 +50,8 @@ OR_NULL = type(None)
 RUN_FIELDS = {
     "verdict": TEXT, "seed": NUMBER, "digest": TEXT, "events": NUMBER, "sim_ns": NUMBER,
     "wall_ns": NUMBER, "ops": OBJECT, "violation": (OBJECT, OR_NULL), "replay": TEXT,
-    # `reason` says why a run proves nothing, or why the checker could not judge it. `faults` says
-    # how many of the planned faults had an effect, and how many had none.
+    # `reason` explains why a run has neither passed nor found a violation. `faults` counts the
+    # planned faults that had an effect, and those that had none.
     "reason": (TEXT, OR_NULL), "faults": OBJECT,
 }
 OPS_FIELDS = {"ok": NUMBER, "unknown": NUMBER, "rejected": NUMBER, "failed": NUMBER}
@@ -191,13 +191,13 @@ class CliTest(unittest.TestCase):
         self.expect_usage(Ran("sweep", "--seeds", "1..2", *both), "heartbeat_ms")
 
     def test_options_that_fit_some_seeds_only(self):
-        # Each seed chooses its own election timeout, and for some seeds it is too short for a
-        # heartbeat interval of 60 ms. These seeds cannot run. The sweep must report them as
-        # undecided instead of skipping them silently.
+        # Each seed picks its own election timeout. A seed cannot run if its timeout is too short
+        # for a heartbeat interval of 60 ms. The sweep must report such seeds as undecided, and must
+        # not skip them silently.
         for first in range(1, 40):
             ran = Ran("sweep", "--seeds", f"{first}..{first + 5}", "--json", "--set",
                       "raft.heartbeat_ms=60", *SMALL)
-            # Stop at the first range in which the first seed can run, but a later seed cannot.
+            # Look for a range of seeds in which the first seed can run, but a later one cannot.
             if ran.code == UNDECIDED:
                 break
         self.assertEqual(ran.code, UNDECIDED, ran.err)
@@ -561,8 +561,8 @@ class CliTest(unittest.TestCase):
         line = json.loads(replay("a.capsule", text, "--json").splitlines()[-1])
         self.assertEqual(line["differs_at"], [1500, 1500])
         self.assertIn(f"at {today} ns: ", line["differing_event"])
-        # Older versions of tallysim did not record a hash for each event (`marks`). Their
-        # recordings can still be replayed, but tallysim can locate a difference only to within 64
+        # Older versions of tallysim recorded a hash only for every 64th event. Their files must
+        # still be accepted, but tallysim can then narrow a difference down only to a range of 64
         # events.
         told = replay("old.capsule", without_marks(text))
         self.assertIn("from events 1473..1536 on", told)
@@ -600,7 +600,8 @@ class CliTest(unittest.TestCase):
         ran = Ran("diverge", a, self.write("b.capsule", without_marks(text)))
         self.assertEqual(ran.code, VIOLATION)
         self.assertIn("is one of 257..320", ran.out)
-        # Each `marks` line describes 64 events, with four hexadecimal digits for each event.
+        # Change the hash of one event. Each `marks` line holds the hashes of 64 events, with four
+        # hexadecimal digits for each.
         marks = re.findall(r'^marks: "(.*)"', text, re.M)
         other = marks[4][:40] + ("ffff" if marks[4][40:44] == "0000" else "0000") + marks[4][44:]
         ran = Ran("diverge", a, self.write("b.capsule", text.replace(marks[4], other)))
@@ -617,9 +618,9 @@ class CliTest(unittest.TestCase):
         changed = self.capsule().replace("heartbeat_ms: 5", "heartbeat_ms: 6")
         other = self.write("b.capsule", changed)
         ran = Ran("diverge", a, other)
-        # The two files record the same run, except that the heartbeat interval was edited in the
-        # second one. The hashes of the recorded events are still equal, so `diverge` finds no event
-        # that differs. It must nevertheless point out that the files describe different runs.
+        # The second file is a copy of the first, with only the heartbeat interval edited. So
+        # `diverge` finds no recorded event that differs. It must still warn that the files describe
+        # different runs.
         self.assertEqual(ran.code, OK)
         self.assertIn("not the same run:", ran.out)
         self.assertIn("heartbeat_ms: 6", ran.out)
@@ -658,8 +659,8 @@ class CliTest(unittest.TestCase):
             self.assertEqual([part("auto", **task) for task in tasks], thirds, tasks)
         self.assertEqual([part("auto/3", **task) for task in slurm(1, 3)], thirds)
         self.assertEqual(part("auto/3", JOB_COMPLETION_INDEX="1"), thirds[1])
-        # If a single task is submitted again, Slurm treats it as a new array job with only this
-        # task. The task keeps its id, so it must run the same seeds as before.
+        # A user may submit just one task of a Slurm array job again. The new job has only this
+        # task, but the task keeps its id, and must run the same seeds as before.
         self.assertEqual(part("auto/3", **slurm(3, 3)[0]), thirds[2])
 
         def refused(shard, *named, **environment):
@@ -719,8 +720,8 @@ class CliTest(unittest.TestCase):
         fine = self.write("fine.json",
                           Ran("sweep", "--seeds", "10..20", "--shard", "2/11", "--json").out)
         self.assertEqual(merge(fine).returncode, UNDECIDED)
-        # `fine` repeats a seed from `paths`, but was run with other flags. The merge must not
-        # reject it as a duplicate.
+        # The file `fine` contains a seed that also occurs in `paths`. This is not a duplicate,
+        # because it was run with different flags, so the merge must accept it.
         self.assertEqual(merge(*paths, fine).returncode, VIOLATION)
         twice = merge(*paths, paths[0])
         self.assertEqual((twice.returncode, twice.stdout), (USAGE, ""))
@@ -940,8 +941,8 @@ class PlanTest(unittest.TestCase):
                 "outcome": "planned", "now": alone, "steps": [learning, both], "silent": [],
                 "behind": []})
             self.assertEqual(plan("promote", "1")["steps"], [])
-            # The test moves node 1 to another address at which it already answers: localhost
-            # instead of 127.0.0.1.
+            # A node can be moved only to an address at which it already answers. So move node 1
+            # from 127.0.0.1 to localhost.
             address = f"localhost:{cluster.ports[1]}"
             moved = plan("move", "1", address)["steps"]
             self.assertEqual([step["moved"] for step in moved], [[{"id": 1, "address": address}]])

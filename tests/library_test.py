@@ -37,8 +37,8 @@ CORE_PROGRAM = """
 #include <tally/core/counter/counters.h>
 int main() { return tally::Counters().value("hits") == 0 ? 0 : 1; }
 """
-# C++ code that crashes in the way that the environment variable CRASH selects. A test inserts it
-# into singlesim.cpp, and calls crash() for each request.
+# C++ code for a function crash(), which a test inserts into singlesim.cpp. The environment variable
+# CRASH selects how the function crashes.
 CRASHES = """
 #include <unistd.h>
 #include <cassert>
@@ -180,8 +180,8 @@ class LibraryTest(unittest.TestCase):
                 snapshot.kill()
 
     def test_long_commands_and_replies(self):
-        # A reply normally contains the name of the lock's owner once. This change repeats it ten
-        # times, to produce very long replies.
+        # Patch the example program so that it repeats the text of each reply ten times. This
+        # produces very long replies.
         with self.python_node("long", "answer(reply, text)", "answer(reply, 10 * text)") as (
                 node, tallyctl):
             self.assertEqual(len(run(*tallyctl, "execute", f"take a {5000 * 'x'} 1")), 50_001)

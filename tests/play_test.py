@@ -14,8 +14,8 @@ import urllib.request
 
 from report_test import TALLYSIM, Browser, tallysim
 
-# All nodes are down from the beginning on, so nothing is committed, and the run proves nothing. Its
-# verdict is "vacuous". Without the fault, the verdict is "ok".
+# A scenario in which all nodes are down from the start. Nothing is committed, so the run has tested
+# nothing, and its verdict is "vacuous". Without the fault, the verdict is "ok".
 ALL_DOWN = "params { duration_ms: 1000 workload { clients: 1 } } " \
            "fault { kind: CRASH_ALL trigger { at_ms: 0 } }"
 
@@ -207,9 +207,9 @@ class Page(DebuggerTest):
         self.assertIn("elected leader of term 1", self.browser.text("#details"))
         self.assertEqual(self.browser.text("#verdict"), "ok")
 
-        # The page offers guided tours through several runs. Each step of a tour must find the event
-        # that it explains. One tour asks the user to cut the leader off, so the test does this,
-        # too.
+        # The page offers guided tours, in which each step explains one event of a run. Check that
+        # all these events occur. One tour asks the user to cut off the leader first, so the test
+        # adds that fault.
         for story in range(self.browser.evaluate("STORIES.length")):
             scenario = self.browser.evaluate(f"STORIES[{story}].scenario")
             if self.browser.evaluate(f"STORIES[{story}].steps.some((step) => step.task)"):

@@ -10,9 +10,9 @@
 
 namespace {
 
-// Puts the seed into the environment variable RC_PARAMS, unless it is already set. The lambda
-// initialises a global variable, so it runs before main(), and thus before rapidcheck reads
-// RC_PARAMS.
+// Passes the seed to rapidcheck in the environment variable RC_PARAMS, unless the user has set that
+// variable. This must happen before rapidcheck starts, so it is done while initialising a global
+// variable.
 [[maybe_unused]] const bool is_seed_set = [] {
   const uint64_t seed = std::strtoull(tally::commit_id(), nullptr, 16);
   return setenv("RC_PARAMS", ("seed=" + std::to_string(seed)).c_str(), /*overwrite=*/0) == 0;

@@ -228,8 +228,8 @@ class Formats(unittest.TestCase):
                 self.assertIn(event["s"], ("t", "g"))
         self.assertEqual(begun, {})
         self.assertLessEqual({"n1", "n2", "n3", "client 0"}, processes)
-        # Events of the type "X" have a start and a duration. Within one thread, they must not
-        # overlap.
+        # The trace format requires that events with a duration (type "X") do not overlap within one
+        # thread.
         for all_spans in spans.values():
             all_spans.sort()
             for (begin, length), (following, _) in zip(all_spans, all_spans[1:]):
@@ -509,8 +509,8 @@ class Page(unittest.TestCase):
         marks = "[...document.querySelectorAll('#logs tr:last-child i')].map((mark) => mark.title)"
         self.assertRegex(" ".join(self.browser.evaluate(marks)), r"^n\d: written$")
 
-        # At the end of the run, all nodes that are not cut off have executed the entry. The table
-        # shows only the newest entries, so the test must go back to find it.
+        # At the end of the run, three nodes must have applied the entry. The table shows only the
+        # newest entries, so click "earlier" until it shows them all.
         self.browser.evaluate("goTo(run.lines.at(-1)[0])")
         self.assertEqual(self.browser.evaluate("document.querySelectorAll('#logs tr').length"), 21)
         while self.browser.evaluate("!byId('earlier').hidden"):

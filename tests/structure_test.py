@@ -384,9 +384,9 @@ def self_test():
     for path, text in GOOD:
         for finding in findings_of(path, text):
             failures.append(f"{path}: {text!r}: wanted nothing, got {finding}")
-    # Some errors can be found only by reading the headers of a file, too. In this example,
-    # core/raft/raft.h includes protobuf through another header, and declares an unordered container
-    # over which raft.cpp iterates.
+    # Some errors show only when a file is read together with its headers. This example has two:
+    # raft.h includes protobuf indirectly, and raft.cpp iterates over an unordered container that is
+    # declared in raft.h.
     with tempfile.TemporaryDirectory() as directory:
         core = pathlib.Path(directory) / "core"
         (core / "raft").mkdir(parents=True)

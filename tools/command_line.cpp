@@ -33,9 +33,9 @@ const CLI::Option* find_option(const CLI::App& app, const std::string& flag) {
   return nullptr;
 }
 
-// CLI11 treats each word that begins with a dash as a flag, even a negative number such as -5. But
-// after the word "--", it treats all words as arguments. So this function inserts "--" before the
-// first negative number, and moves all flags that follow to the front.
+// Returns the command line rearranged so that CLI11 does not mistake a negative number for a flag.
+// For example, `inc hits -5 --json` becomes `inc hits --json -- -5`. CLI11 treats all words after
+// "--" as arguments.
 std::vector<std::string> protect_negative_numbers(const CLI::App& app,
                                                   const std::vector<std::string>& words) {
   std::vector<std::string> front;

@@ -20,7 +20,7 @@ namespace tally::tools {
 // Negative numbers such as -5 are arguments, not flags, so that `tallyctl inc hits -5` works.
 std::optional<int> parse_command_line(CLI::App& app, int argc, char** argv, int exit_usage);
 
-// Returns the last part of the path in argv[0], which is the name of the program for its user.
+// Returns the name of the program: argv[0] without its directory.
 std::string file_name_of_program(int argc, char** argv);
 // Returns what a program prints for --version.
 std::string version_text(const std::string& program);

@@ -79,8 +79,8 @@ class Libraft final : public sim::System {
     params.mutable_network()->set_fifo(true);
     params.mutable_network()->set_duplicate_ppm(0);
     params.mutable_network()->set_replay_ppm(0);
-    // Let clients keep sending requests at the end of the run. In libraft, a new leader appends no
-    // entry of its own, so without requests the logs of the nodes may never become equal.
+    // Let the clients keep sending requests until the run ends. Otherwise, the logs of the nodes
+    // might never become equal, because a new libraft leader does not append an entry by itself.
     params.mutable_workload()->set_silent_end(false);
   }
 

@@ -43,8 +43,9 @@ std::string parse_duration(const std::string& text, uint64_t& ns) {
   return {};
 }
 
-// Rejects an empty name. In a shell script, an empty name usually means that a variable was not
-// set. The simulator would then silently use random parameters instead of the intended scenario.
+// Rejects an empty scenario or file name, which usually comes from an unset variable in a shell
+// script. If it were accepted, the simulator would silently run with random parameters instead of
+// the intended scenario.
 const CLI::Validator is_named(
     [](std::string& text) -> std::string {
       return text.empty() ? "'' names nothing; leave it out for a run of the swarm" : "";

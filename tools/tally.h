@@ -35,8 +35,8 @@ typedef struct tally_machine {
                tally_bytes* reply);
   // Answers a query. Returns 1, or 0 if the query is not valid. The reply then says what is wrong.
   int (*read)(void* state, const char* query, size_t size, tally_bytes* reply);
-  // Appends the whole state to `saved`. Equal states must give equal bytes. An empty result must
-  // mean the initial state from `create`, because `load` is not called for an empty result.
+  // Appends the whole state to `saved`. Equal states must give equal bytes. Only the initial state
+  // may be saved as zero bytes, because `load` is not called in that case.
   void (*save)(void* state, tally_bytes* saved);
   // Restores `state` from the bytes that `save` has written. `state` is a new state from `create`.
   // If the bytes are invalid, appends a message to `error` that says what is wrong.
@@ -54,12 +54,12 @@ typedef struct tally_workload {
   const tally_machine* model;
 } tally_workload;
 
-// Runs a node that replicates this state machine. This is the whole program `tallyd`: `argv` is its
-// command line, and the result is its exit code.
+// Runs a node that replicates this state machine, just like the program `tallyd`. Call it from
+// main() with the command line. Returns the exit code.
 int tally_serve(int argc, char** argv, const tally_machine* machine);
 
-// Simulates clusters that replicate this state machine, and tries to break them. This is the whole
-// program `tallysim`.
+// Simulates clusters that replicate this state machine and tries to break them, just like the
+// program `tallysim`. Call it from main() with the command line. Returns the exit code.
 int tally_simulate(int argc, char** argv, const tally_machine* machine,
                    const tally_workload* workload);
 

@@ -42,9 +42,9 @@
 namespace tally::tools {
 namespace {
 
-// How long the cluster remembers an idempotency key that tallyctl has generated. tallyctl sends a
-// key with each increment, so that the cluster does not execute it twice after a retry. It
-// generates the key unless the user gives one with --once.
+// tallyctl sends an idempotency key with each increment, so that a retry is not executed twice.
+// Unless the user gives a key with --once, tallyctl generates one. The cluster remembers a
+// generated key for this long.
 constexpr Duration kOwnKeyLifetime = std::chrono::minutes(10);
 
 // The prefix of the idempotency keys that tallyctl generates, so that it can tell them from the
@@ -56,12 +56,12 @@ constexpr std::string_view kExpiredKey =
     "tallyctl: the key has expired, so nobody knows whether the increment was applied. Look at the "
     "counter\n";
 
-// If an operation has no result after this time, and no node leads, tallyctl asks the nodes for the
-// current members of the group, because the leader may be missing in --peers.
+// If tallyctl has found no leader after this time, it asks the nodes for the current members of the
+// group. The leader may be a new node that is not listed in --peers.
 constexpr Duration kLookUpAfter = std::chrono::milliseconds(500);
 
-// If no majority of the nodes is running, `get` gives up after this time, although --timeout-ms may
-// allow more. The time is long enough for an election, in case the nodes have just come back.
+// If most nodes are down, `get` gives up after this time instead of waiting for --timeout-ms. The
+// time is just long enough for an election, in case the nodes have come back a moment ago.
 constexpr Duration kNoMajorityPatience = std::chrono::seconds(1);
 
 struct IncFlags {
@@ -109,8 +109,8 @@ bool is_expired_own_key(std::string_view key) {
   if (!key.starts_with(kOwnKeyPrefix)) return false;
   key.remove_prefix(kOwnKeyPrefix.size());
   const auto generated_at = parse_time(fmt::format("{}s", key.substr(0, key.find('-'))));
-  // The leader measures with its own clock how long a key is stored. This clock may run slightly
-  // faster than the clock of this computer. So treat the key as expired a little earlier.
+  // Treat the key as expired after only 90 % of its lifetime, because the leader's clock may run
+  // slightly faster than the clock of this computer.
   return generated_at &&
          std::chrono::seconds(seconds_since_1970()) - *generated_at > kOwnKeyLifetime * 9 / 10;
 }
@@ -209,9 +209,8 @@ int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done&
   } else if (answer.error == CounterAnswer::Error::kOverflow) {
     why = "the new value would not fit into 64 bits";
   }
-  // The cluster stores the first answer for each idempotency key, even if it is a refusal. If the
-  // user has reused a key, this refusal may be an old one, and the counter may have changed since.
-  // Tell the user so.
+  // If the user has reused an idempotency key, the cluster only repeats its first answer. The
+  // increment might succeed by now, so tell the user to try a new key.
   if (reason == Reason::kRefused && inc != nullptr && !inc->key.starts_with(kOwnKeyPrefix)) {
     why +=
         ". This is the answer to the first increment with this key. It stays the same, even if the "
@@ -228,9 +227,9 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
                  std::string_view key, bool no_access) {
   const bool applied = done.outcome == Outcome::kOk;
   const bool absent = done.reason == Reason::kNeverApplied;
-  // If the cluster does not know a key, either the increment was never applied or the key has
-  // expired. We can rule out expiry only for keys that tallyctl has generated, because they contain
-  // their creation time. is_expired_own_key() has already confirmed that such a key is still valid.
+  // An unknown key proves that the increment was never applied only if the key is too young to have
+  // expired. We know the age only of keys that tallyctl has generated. is_expired_own_key() has
+  // already checked that age.
   const bool never = absent && key.starts_with(kOwnKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;
@@ -344,7 +343,8 @@ int operate(const ClusterFlags& flags, const Cluster& cluster, Client::Operation
     if (!error.empty()) return usage_error(error);
     loop.turn(client.due());
     // The leader may be a new node that is missing from --peers, so ask the nodes for the current
-    // members. Ask only once, so that false answers cannot keep this client busy.
+    // members. Do this only once, or a faulty node could keep this client busy with made-up
+    // members.
     if (may_look_up && client.finds_no_leader() && monotonic_now() - begun >= kLookUpAfter) {
       may_look_up = false;
       client.learn_nodes(with_new_members(cluster).nodes);
@@ -410,9 +410,9 @@ int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags&
   };
   return operate(flags, cluster, Client::Execute{.command = command, .identity = keyed},
                  [&](const CtlClient& client, const Client::Done& done, bool refused) {
-                   // The cluster has no room for another idempotency key. If tallyctl generated the
-                   // key itself, the user did not ask for one, so send the increment again without
-                   // a key.
+                   // If the cluster has no room for another idempotency key, send the increment
+                   // again without one. Do this only if tallyctl has generated the key, and not if
+                   // the user has asked for it.
                    if (done.reason == Reason::kKeysFull && done.outcome == Outcome::kNotApplied &&
                        inc.key.starts_with(kOwnKeyPrefix)) {
                      return operate(flags, cluster, Client::Execute{command}, tell_value);
@@ -738,12 +738,11 @@ int run(int argc, char** argv) {
   if (get_flags.node != 0) {
     const std::string wrong = keep_only(get_flags.node, cluster);
     if (!wrong.empty()) return usage_error(wrong);
-    // Ignore --no-forward here. The node that --node names may be a follower, and a follower can
-    // answer a read only if it may ask the leader for the commit index.
+    // Ignore --no-forward when the user has chosen a node with --node. That node may be a follower,
+    // which must contact the leader before it can answer a read.
     flags.forward = true;
-    // Setting has_peers keeps the error message correct if this node does not answer. Without it,
-    // the message would say that no node runs at the default addresses, although only one of them
-    // was tried.
+    // Act as if --peers had been given. Otherwise, if this one node does not answer, the error
+    // message would wrongly say that no node runs at any of the default addresses.
     flags.has_peers = true;
     flags.finds_members = false;
   }
@@ -772,8 +771,8 @@ int run(int argc, char** argv) {
 }  // namespace
 }  // namespace tally::tools
 
-// If the result cannot be written to stdout, the caller does not know whether the command was
-// successful. So even a successful command then ends with the exit code for "unknown".
+// Runs the command, and then checks that its result was written to stdout. If not, the caller has
+// not seen the result, so a success is reported with the exit code for "unknown".
 int main(int argc, char** argv) {
   const int code = tally::tools::run(argc, argv);
   if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return code;

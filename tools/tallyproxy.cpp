@@ -59,8 +59,8 @@ enum class Mode { kPass, kCut, kHole };
 struct Link {
   std::string address;  // the address at which the link accepts connections
   std::string target;
-  // Accepts connections at `address`. While `target` refuses connections, this is null, so that the
-  // proxy refuses them, too.
+  // Accepts connections at `address`. It is null while `target` is down, so that the proxy refuses
+  // connections just as the target does.
   std::unique_ptr<Listener> listener;
   Mode mode = Mode::kPass;
   Duration delay{0};
@@ -122,17 +122,15 @@ class Pipe {
   bool lost_target() const { return streams_[1].ended; }
   void abort() { broken_ = true; }
 
-  // Writes all data that is due. Then updates the events for which the event loop watches the two
+  // Writes all data whose delay has passed. Then tells the event loop what to wait for on the two
   // sockets.
   void settle(Time now) {
     for (const size_t end : {size_t{0}, size_t{1}}) {
       write_due(end, now);
-      // The event loop watches the socket `end` for up to two events:
-      // - EPOLLIN: The socket has new data to read. Not watched after the end of the data, or while
-      //   too much data from this socket is still waiting to be written to the other socket
-      //   (back-pressure).
-      // - EPOLLOUT: The socket accepts data again. Watched only if the socket could not accept all
-      //   data at the last attempt to write.
+      // Choose the events to wait for on the socket `end`:
+      // - EPOLLIN (readable), unless its input has ended, or too much of its data is already queued
+      //   for the other socket.
+      // - EPOLLOUT (writable), if the last write to it could not send everything.
       const bool room = streams_[end].queued_bytes < kQueueBytesMax && !streams_[end].ended;
       const bool stuck = blocked_[1 - end];
       const uint32_t events = (room ? EPOLLIN : 0U) | (stuck ? EPOLLOUT : 0U);
@@ -253,16 +251,16 @@ class Proxy {
         pipe->settle(now);
         deadline = std::min(deadline, pipe->deadline());
         // If the node behind this link has died, stop listening, so that the proxy refuses
-        // connections just as the dead node would. Do this before the broken connection is closed,
-        // because the program at the other end will then try to reconnect at once.
+        // connections just as the dead node would. This must happen before we close the broken
+        // connection, because the other side will then reconnect at once.
         Link& link = pipe->link();
         const bool may_refuse = pipe->broken() && pipe->lost_target() && link.mode == Mode::kPass;
         if (may_refuse && link.listener != nullptr && refuses(link.target)) link.listener.reset();
       }
       for (auto& [name, link] : links_) {
         if (link.listener != nullptr) continue;
-        // Try to listen on the link's port again. This can fail if another program is using the
-        // port, so it is repeated every kProbeInterval.
+        // Every kProbeInterval, check whether the link should accept connections again. If listen()
+        // fails because another program is using the port, the next check tries again.
         if (now >= probe_at_ && (link.mode != Mode::kPass || !refuses(link.target))) listen(link);
         deadline = std::min(deadline, now + kProbeInterval);
       }

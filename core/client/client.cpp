@@ -90,15 +90,15 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
     case Outcome::kUnknown:
     case Outcome::kNotApplied:
       if (refuses_one_copy(response.reason)) {
-        // The leader has refused the request for good, and a follower has passed this answer on.
-        // The command may still have been applied: the network can deliver a forwarded request
-        // twice, so the leader may have applied one copy and refused the other.
+        // The leader has refused the request for good, but the command may still have been applied.
+        // A follower forwarded the request, and the network may have delivered it twice. The leader
+        // may then have applied one copy and refused the other.
         request.maybe_applied = true;
         on_rejection(now, request, response);
         break;
       }
-      // Ignore the failure of an attempt that the client no longer waits for. When the client gave
-      // up that attempt, it already assumed the worst: that the command may have been applied.
+      // Ignore the failure of an older attempt. It changes nothing, because the client already
+      // assumes that such an attempt may have been applied.
       if (!newest) return;
       if (!request.operation) table_full_ = false;
       if (response.outcome == Outcome::kUnknown) request.maybe_applied = true;
@@ -123,23 +123,22 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
   settle(now);
 }
 
-// Decides whether the client should give up a request instead of repeating it, and returns true if
-// so. `response` is the answer to the newest attempt, and its outcome is kNotApplied or kUnknown.
+// Returns true if the client should give up the request instead of repeating it. `response` is the
+// answer to the newest attempt, with the outcome kNotApplied or kUnknown.
 bool Client::is_last_attempt(const Request& request, const ClientResponse& response) const {
   // This answer means that the state machine's reply was too long to be sent. Another attempt would
   // fail in the same way.
   if (response.outcome == Outcome::kUnknown && response.reason == Reason::kBadRequest) return true;
   const bool keys_full = response.reason == Reason::kKeysFull;
-  // No attempt can have been applied, so the client may safely give up. It does so if
-  // ClientConfig::retry is off. It also gives up if the nodes have no room for another idempotency
-  // key, because it can take days until old keys expire.
+  // No attempt was applied, so it is safe to give up. Give up if ClientConfig::retry is off, or if
+  // the table of idempotency keys is full. The table can stay full for days, so retrying would not
+  // help.
   if (!request.maybe_applied) return !config_.retry || keys_full;
   // An earlier attempt may have been applied, so the client normally tries again to find out.
   //
-  // There is one exception: the newest attempt was committed to the log, and then refused because
-  // the table of idempotency keys was full. An applied attempt would have put its key into that
-  // table, so this refusal proves that none was applied. Another attempt would only be refused
-  // again.
+  // It gives up only if the newest attempt was committed and then refused because the table of
+  // idempotency keys was full. This proves that no earlier attempt was applied, because otherwise
+  // the key would already have been in the table.
   return keys_full && response.index != LogIndex(0);
 }
 
@@ -408,9 +407,8 @@ bool Client::is_write(const Request& request) {
   return request.operation && !std::holds_alternative<Query>(*request.operation);
 }
 
-// Returns true if the request is a command that must be sent in the session that this Client
-// manages itself. This is every command for which the caller has supplied neither a session nor a
-// idempotency key.
+// Returns true if the request must be sent in the Client's own session. This applies to every
+// command for which the caller has supplied neither a session nor an idempotency key.
 bool Client::needs_session(const Request& request) {
   const auto* execute = request.operation ? std::get_if<Execute>(&*request.operation) : nullptr;
   return execute != nullptr && std::holds_alternative<std::monostate>(execute->identity);

@@ -54,10 +54,10 @@ struct ClientConfig {
   // How long the client waits, on average, before it repeats a request that was refused. The wait
   // doubles with each attempt, up to 16 times this value.
   Duration backoff = std::chrono::milliseconds(50);
-  // The client closes its session after it has been idle for this long, and opens a new one when
-  // necessary. Keep this well below the servers' NodeLimits::session_timeout. Otherwise the servers
-  // could end the session just as the client uses it again, and the outcome of that command could
-  // be unknown.
+  // The client closes its session when it has not used it for this long, and opens a new one when
+  // necessary. Keep this well below the servers' NodeLimits::session_timeout. Otherwise, the
+  // session could expire while a command is under way, and the client might never learn the
+  // outcome.
   Duration session_idle_max = std::chrono::minutes(5);
   // If false, an operation ends with kNotApplied as soon as an answer shows that it was not
   // applied. If true, the client tries again.
@@ -86,9 +86,8 @@ class Client {
  public:
   // Executes a command exactly once.
   struct Execute {
-    // The encoded command. Create it with Bytes::passing(), because it is needed only for a short
-    // time. An empty command executes nothing: it asks for the result of the earlier command that
-    // had the same `identity`.
+    // The encoded command. It is needed only briefly, so create it with Bytes::passing(). Leave it
+    // empty to ask for the result of the earlier command with the same `identity`.
     Bytes command;
     // A request in a session that the caller has opened with OpenSession. The caller numbers the
     // requests itself.
@@ -102,20 +101,20 @@ class Client {
     struct Keyed {
       Bits128 key;
       Duration lifetime{};
-      // The IP address of the client on whose behalf a node sends this request, such as a Redis
-      // client. Ordinary clients leave it empty (see ExecuteOnceRequest::origin).
+      // Ordinary clients leave this empty. A node that sends the request for somebody else, such as
+      // a Redis client, puts that client's IP address here (see ExecuteOnceRequest::origin).
       Origin origin = {};
     };
     // Identifies the command, so that the nodes execute it only once even if it is sent several
-    // times. With the default, std::monostate, Client takes care of this: it sends the command in
-    // its own session, and gives it a sequence number.
+    // times. Leave it empty to let Client identify the command by a sequence number in its own
+    // session.
     std::variant<std::monostate, Numbered, Keyed> identity = {};
   };
   // Reads from the state machine, and changes nothing.
   using Query = QueryRequest;
-  // Opens a session that the caller manages itself (see Execute::Numbered). The caller must take
-  // `secret` from the system's random source. When the operation has ended, Done::index and
-  // `secret` together form the id of the session.
+  // Opens a session that the caller manages itself (see Execute::Numbered). The id of the new
+  // session consists of Done::index and `secret`. The caller must take `secret` from the system's
+  // random source.
   struct OpenSession {
     Bits128 secret;
   };
@@ -187,13 +186,13 @@ class Client {
   // Returns when wake() must be called next, or kNever. This is slow if there are many open
   // requests, because the function looks at each of them.
   Time deadline() const;
-  // A faster alternative to deadline(), for programs with many clients. It returns a stored time
-  // instead of looking at every request. That time is never later than deadline(), but may be
-  // earlier. This does no harm, because wake() then finds nothing to do.
+  // A faster version of deadline(), for programs with many clients. The time that it returns may be
+  // too early, but is never too late. Calling wake() too early does no harm.
   Time due() const { return due_; }
-  // Returns true if another command can be started now. Besides operations_max, the session sets a
-  // limit: a sequence number must be less than kSessionWindow (64) above the oldest unanswered one.
-  // For example, while command 1 is unanswered, command 64 can start, but command 65 must wait.
+  // Returns true if another command can be started now. Fewer than operations_max operations must
+  // be under way, and the command must not be too far ahead of the oldest unanswered one (see
+  // kSessionWindow). For example, while command 1 is unanswered, command 64 can start, but command
+  // 65 must wait.
   bool has_room() const {
     return open_count_ < config_.operations_max &&
            (!has_session() || next_sequence_ - first_outstanding() < kSessionWindow);
@@ -267,9 +266,8 @@ class Client {
   size_t node_ = 0;
   // The client's own session. Its number is 0 if none is open.
   SessionId session_;
-  // When the session was last used. The client closes the session once it has been idle for
-  // session_idle_max. Only answered requests are known to have used the session, and each is dated
-  // by the time at which it was first sent.
+  // When the session was last used, which decides when it is closed as idle (see session_idle_max).
+  // To be on the safe side, the client takes the time at which an answered request was first sent.
   Time session_used_at_;
   // The next unused sequence number of the session.
   uint64_t next_sequence_ = 1;

@@ -20,9 +20,9 @@ struct Operation {
     // The client does not know what happened. The operation may take effect at any time after
     // `invoke_ns`, or never.
     kUnknown,
-    // The operation was refused and changed nothing, because the new value would have been outside
-    // the bounds or would not have fitted into 64 bits. Unlike kFailed, this says something about
-    // the counter's value at some moment during the operation.
+    // The operation was refused because the new value would have been out of bounds, or would not
+    // have fitted into 64 bits. The counter has not changed. Unlike kFailed, this answer depends on
+    // the counter's value, so it reveals something about that value.
     kRejected,
     // No attempt was applied or ever will be. The operation had no effect, and the answer gives no
     // information about the counter.

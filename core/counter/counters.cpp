@@ -14,9 +14,8 @@ namespace {
 
 constexpr size_t kFreeNodesMax = 64;
 
-// The size in bytes at which the reply to a list_query() takes no more counters. The limit is low
-// because a client can send many such queries at once, and their replies would otherwise use a lot
-// of memory.
+// Once the reply to a list_query() has this many bytes, no more counters are added to it. Replies
+// are kept small to save memory, because a client can send many queries at once.
 constexpr size_t kListBytes = size_t{8} << 10;
 
 }  // namespace
@@ -57,9 +56,9 @@ std::string Counters::command_error(std::string_view command) const {
 }
 
 uint64_t Counters::added_record_count(std::string_view command, uint64_t enough) const {
-  // Avoid decoding a command that is too short to create more than `enough` counters. Each
-  // operation creates at most one counter, and takes at least four bytes (flags, length of the
-  // name, name and delta). For example, a command of 40 bytes creates at most 10 counters.
+  // A short command cannot create many counters, because each operation takes at least four bytes.
+  // For example, 40 bytes create at most 10 counters. If there is room for that many, return this
+  // estimate, and save the time for decoding the command.
   constexpr size_t kOperationBytesMin = 4;
   if (command.size() / kOperationBytesMin <= enough) return command.size() / kOperationBytesMin;
   uint64_t count = 0;
@@ -100,7 +99,7 @@ CounterAnswer Counters::add(const Increment& increment) {
   return {.value = new_value};
 }
 
-// Sets the value of a counter. `found` is its place in counters_, or the end if it does not exist.
+// Sets the value of the counter `name`. `found` is the result of counters_.find(name).
 void Counters::store(std::string_view name, Capture::Map::iterator found, int64_t value) {
   if (capture_ != nullptr)
     capture_->keep(name, found == counters_.end() ? nullptr : &found->second);

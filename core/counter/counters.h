@@ -1,9 +1,7 @@
 // Counters is the state machine that Tally replicates: a set of named 64-bit counters.
 //
-// A counter with the value 0 and a counter that does not exist are the same thing. Counters stores
-// no counter with the value 0, and value(), counter_count() and hash() treat both alike. So an
-// increment by 0 or a refused increment never creates a counter, and an increment back to 0 removes
-// one.
+// A counter with the value 0 is not stored, and a counter that is not stored has the value 0. So an
+// increment that brings a counter back to 0 removes it, and an increment by 0 creates nothing.
 #pragma once
 
 #include <cstddef>
@@ -31,10 +29,11 @@ class Counters final : public StateMachine {
   std::string command_error(std::string_view command) const override;
   uint64_t record_count() const override { return counters_.size(); }
   uint64_t added_record_count(std::string_view command, uint64_t enough) const override;
-  // Executes the increments in a command, one after the other. If an increment fails, for example
-  // because the result would be outside its bounds, it changes nothing, and the next increments are
-  // still executed. Returns false only if the command consists of a single increment, and this
-  // increment has failed.
+  // Executes the increments in a command, one after the other. An increment that fails changes
+  // nothing, and does not stop the others.
+  //
+  // A command with a single increment returns false if that increment fails. A command with several
+  // increments always returns true.
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
   bool read(std::string_view query, std::string& reply) const override;
   // Returns a hash of all counters. This is fast, because every change of a counter updates the
@@ -46,7 +45,8 @@ class Counters final : public StateMachine {
   std::string load(std::string_view item) override;
 
  private:
-  // A counter as it is stored, with its contribution to the hash of the state.
+  // The data that is stored for one counter: its value, and the hashes that are needed to update
+  // the hash of the whole state.
   struct Counter {
     // The counter's value. It is never 0 after apply() has returned: a counter that becomes 0 is
     // removed.
@@ -63,9 +63,9 @@ class Counters final : public StateMachine {
 
   // All counters, ordered by name, so that snapshots have the same order on all nodes.
   Capture::Map counters_;
-  // Map nodes that are left over from counters that became 0 and were removed. New counters reuse
-  // them, so a counter that keeps returning to 0 causes no memory allocations. At most
-  // kFreeNodesMax are kept.
+  // The std::map nodes of removed counters, kept for reuse by new counters. This saves memory
+  // allocations if a counter is removed and created again and again. At most kFreeNodesMax nodes
+  // are kept.
   std::vector<Capture::Map::node_type> free_nodes_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all counters
   // Lets a snapshot read the counters as they were when the snapshot began. Call capture_->keep()

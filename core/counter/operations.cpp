@@ -17,14 +17,14 @@ namespace {
 constexpr uint64_t kHasLower = 1;
 constexpr uint64_t kHasUpper = 2;
 constexpr uint64_t kWantsNameHash = 4;
-// A flag that says that an encoded answer contains the hash of the counter's name. It is stored in
-// the answer's first number, together with the error code (CounterAnswer::Error).
+// An encoded answer begins with a number that holds the error code (CounterAnswer::Error). This bit
+// is set in that number if the answer also contains the hash of the counter's name.
 constexpr uint64_t kHasNameHash = 4;
 
 constexpr size_t kWordBytes = 8;
 
-// Returns true if `text` begins with eight ASCII bytes. Most counter names are ASCII text. With
-// this function, the check of a name is fast, because it advances eight bytes at a time.
+// Returns true if the first eight bytes of `text` are all ASCII. Most counter names are ASCII, so
+// this lets us validate them eight bytes at a time.
 bool is_ascii_word(std::string_view text) {
   return text.size() >= kWordBytes &&
          (get_little_endian<uint64_t>(text.data()) & 0x8080808080808080) == 0;
@@ -43,8 +43,8 @@ std::string counter_name_error(std::string_view name) {
       at += kWordBytes;
       continue;
     }
-    // The fast check above needs eight bytes. If fewer are left, run it on the last eight bytes of
-    // the name, although some of them were already checked.
+    // is_ascii_word() needs eight bytes. If fewer are left, give it the last eight bytes of the
+    // name. It does no harm to check some bytes twice.
     const bool in_last_word = name.size() >= kWordBytes && name.size() - at < kWordBytes;
     if (in_last_word && is_ascii_word(name.substr(name.size() - kWordBytes))) return {};
     const size_t size = utf8_sequence_bytes(name.substr(at));

@@ -35,27 +35,30 @@ struct Increment {
   bool wants_name_hash = false;
 };
 
-// Returns the command for a single increment. The result is created with Bytes::passing(), because
-// a command is needed only for a short time.
+// Returns the command for a single increment. Commands are short-lived, so the memory comes from
+// Bytes::passing().
 Bytes increment_command(const Increment& increment);
 // Appends an operation to `command`. A command consists of one or more operations, one after the
 // other.
 void append_operation(const Increment& increment, std::string& command);
 // Returns the query for the value of a single counter.
 std::string get_query(std::string_view name);
-// Returns the query for all counters whose names begin with `prefix`. The reply is a page: it has
-// at most kListCountMax counters, ordered by the bytes of their names. To get the next page, use
-// the last name of this page as `after`. An empty reply means that there are no more counters. For
-// the first page, `after` is empty.
+// Returns a query that lists the counters whose names begin with `prefix`, sorted by name. One
+// reply contains at most kListCountMax counters.
+//
+// To list them all, first pass an empty `after`. Then repeat the query with the last name of each
+// reply as `after`, until a reply is empty.
 std::string list_query(std::string_view prefix, std::string_view after);
 // The largest number of counters in the reply to one list_query(). It is small, so that a node
 // never needs long for a single query.
 inline constexpr size_t kListCountMax = 256;
 
-// Returns the idempotency key for a command on the counter `name`. Of all commands with the same
-// key, the nodes execute only the first (see ExecuteOnceRequest). The key is a hash of `name` and
-// of a `text` that the client chooses, such as an order number. So the same text can be used for
-// different counters.
+// Returns the idempotency key for a command on the counter `name`. The client chooses `text`, for
+// example an order number. If several commands have the same key, the nodes execute only the first
+// (see ExecuteOnceRequest).
+//
+// The key is a hash of both arguments, so the same `text` gives different keys for different
+// counters.
 Bits128 counter_key(std::string_view name, std::string_view text);
 // Returns a short hash of a counter's name (see CounterAnswer::name_hash).
 uint32_t counter_name_hash(std::string_view name);
@@ -77,9 +80,9 @@ struct CounterAnswer {
   Error error = Error::kNone;
   // The value of the counter. 0 if there was an error.
   int64_t value = 0;
-  // A hash of the counter's name, or 0 if Increment::wants_name_hash was false. A client that later
-  // fetches a stored answer by its sequence number can use the hash to check that the answer is for
-  // the right counter.
+  // A hash of the counter's name, or 0 if the increment did not ask for it
+  // (Increment::wants_name_hash). With the hash, a client that fetches an old answer can check that
+  // the answer is about the right counter.
   uint32_t name_hash = 0;
 
   friend bool operator==(const CounterAnswer&, const CounterAnswer&) = default;

@@ -16,14 +16,12 @@ struct NodeConfig : NodeLimits {
   // REQUIRES: identity.node_id == raft.id
   Identity identity;
   RaftConfig raft;
-  // A snapshot is stored and sent in pieces. This is the approximate size of one piece. It must be
-  // at most kSnapshotPieceBytesMax. While the node encodes a full piece and hands it to the disk,
-  // it applies no log entries. So large pieces delay clients. The program snapshot_bench measures
-  // this delay.
+  // The approximate size of the pieces in which a snapshot is stored and sent. It must be at most
+  // kSnapshotPieceBytesMax. Large pieces delay clients, because the node applies no log entries
+  // while it encodes a piece. The program snapshot_bench measures this delay.
   uint64_t snapshot_piece_bytes = 16 << 10;
-  // A number that must be different for every start of every node. The node uses it to recognise
-  // and ignore late answers to messages that it sent before a restart. This matters for forwarded
-  // client requests, and for the repair of a damaged log.
+  // A number that must be different at every start of every node. It lets the node recognise and
+  // ignore late answers to messages that it sent before a restart.
   uint64_t incarnation = 0;
 };
 

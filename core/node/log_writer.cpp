@@ -37,9 +37,9 @@ void LogWriter::persist(Output& output, Time now) {
   }
   owed_.merge(output.persist);
   owed_number_ = output.persist_number;
-  // Start a write only if the previous one has finished and there is something to write. The
-  // exception is an idle log: after a while it gets one empty write, which tells recovery that the
-  // write before it was complete (see seal_due_at()).
+  // Start a write only if the previous one has finished, and if there is data to write or an empty
+  // write is due. An empty write proves to recovery that the write before it was completed (see
+  // seal_due_at()).
   if (is_writing() || (owed_.empty() && now < seal_due_at())) return;
   const Log& log = node_.raft->log();
   write_.hard_state.reset();

@@ -36,17 +36,14 @@ class LogWriter {
   // something to write and no other write is under way.
   void persist(Output& output, Time now);
 
-  // Returns the number of Raft's newest persist request whose data is on disk. Raft numbers these
-  // requests in order (see Output::persist_number), and the data of all earlier requests is on
-  // disk, too.
+  // Raft numbers its write requests (see Output::persist_number). Returns the number up to which
+  // all of them are on disk.
   uint64_t durable_number() const { return durable_number_; }
-  // Returns the time at which persist() must be called even if there is nothing to store, or
+  // Returns the time at which persist() must be called to add an empty write to an idle log, or
   // kNever.
   //
-  // When the log has been idle for a while, persist() adds an empty write, which proves that the
-  // last real write was completed. Without this proof, recovery could mistake later damage to that
-  // write for a write that a crash had interrupted, and would not notice that durable data was
-  // lost.
+  // The empty write proves that the write before it was completed. Without this proof, recovery
+  // could mistake damage to the last write for a harmless interruption by a crash.
   Time seal_due_at() const;
 
  private:
@@ -74,19 +71,18 @@ class LogWriter {
   // The content of the next write: everything that Raft has asked this node to make durable, and
   // that is not part of an earlier write.
   Output::Persist owed_;
-  // Raft numbers its requests to make data durable (see Output::persist_number). This is the number
-  // of the newest request, whether or not its data has been written yet.
+  // The number of Raft's newest write request (see Output::persist_number). Its data may not have
+  // been written yet.
   uint64_t owed_number_ = 0;
-  // Raft numbers its requests to make data durable. All requests up to this number have been passed
-  // to the storage, but their data may not be on disk yet (see durable_number_).
+  // The number of Raft's newest write request that has been passed to the storage. Its data may not
+  // be on disk yet (see durable_number_).
   uint64_t written_number_ = 0;
-  // The number of Raft's newest persist request whose data is on disk. The data of all earlier
-  // requests is on disk, too.
+  // All of Raft's write requests up to this number are on disk.
   uint64_t durable_number_ = 0;
   std::deque<SendAfter> send_after_;
-  // True if the newest write contained data, so that another write must follow it. After a crash,
-  // recovery can be sure that a write was completed only if it finds a later one. If the log stays
-  // idle, the node therefore appends an empty write (see seal_due_at()).
+  // True if the newest write contained data, and no write has followed it yet. Only a later write
+  // proves to recovery that a write was completed. So if the log stays idle, the node adds an empty
+  // write (see seal_due_at()).
   bool seal_owed_ = false;
   // When the last write became durable. The log has been idle since then.
   Time idle_since_;

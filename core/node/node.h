@@ -56,13 +56,11 @@ class Node final : public StorageClient {
   Node(const NodeConfig& config, Clock& clock, Network& network, Storage& storage,
        std::unique_ptr<StateMachine> machine);
 
-  // Reads the stored state, and waits until all data was read. Then the node takes part in its
-  // group. If its log is damaged, the node does not vote until the other nodes have repaired the
-  // log.
+  // Reads the stored state and starts the node. Blocks until everything is read. A node with a
+  // damaged log starts too, but does not vote until the other nodes have repaired the log.
   //
-  // The node does not take part if it cannot use its data directory, for example because the
-  // directory belongs to another node. running() then returns false, and message() says what is
-  // wrong and what can be done.
+  // The start fails if the data directory is unusable, for example because it belongs to another
+  // node. running() then returns false, and message() says what is wrong and what to do.
   //
   // REQUIRES: this function is called only once, before all other functions.
   Recovered::Outcome start();
@@ -139,8 +137,8 @@ class Node final : public StorageClient {
   // order.
   const Output& last_output() const { return output_; }
   const std::vector<Note>& last_notes() const { return parts_.notes; }
-  // Returns the number of Raft's newest persist request whose data is on disk (see
-  // Output::persist_number).
+  // Raft numbers its write requests (see Output::persist_number). Returns the number up to which
+  // all of them are on disk.
   uint64_t durable_number() const { return log_writer_.durable_number(); }
   // Returns the number of client requests that wait for an answer.
   size_t waiting_count() const { return requests_.waiting_count(); }

@@ -13,19 +13,17 @@ namespace {
 // bytes together, the entry is full, and the next command begins a new one.
 constexpr size_t kEntryBytes = 16 << 10;
 
-// A node normally learns that its state is up to date when it serves a read. After this many
-// election timeouts without a read, it checks anyway, so that it can later tell clients how old its
-// state may be (see ask_for_read_index()).
+// If no read arrives for this many election timeouts, the node checks anyway that its state is up
+// to date. It can then tell clients how old its state may be (see ask_for_read_index()).
 constexpr int kUpToDateTimeouts = 10;
 
-// If a node has known no leader for this many election timeouts, it refuses requests with the
-// reason kNoMajority. An election normally takes less time, so probably no majority of the voters
-// is running.
+// After this many election timeouts without a leader, a node refuses requests with the reason
+// kNoMajority. An election normally takes less time, so the likely cause is that too many voters
+// are down.
 constexpr int kElectionTimeouts = 5;
 
-// Finds the waiting requests that a result from Raft or from the leader belongs to. The result and
-// its requests carry the same number, `context`. Returns an empty range if the requests were
-// already answered.
+// Returns the range of the requests in `waiting` that have the id `context`. The range is empty if
+// these requests were already answered.
 // REQUIRES: `waiting` is sorted by context.
 template <class Waiting>
 auto find_context(std::deque<Waiting>& waiting, uint64_t context) {
@@ -40,9 +38,8 @@ auto find_context(std::deque<Waiting>& waiting, uint64_t context) {
 
 Requests::Requests(NodeParts& node)
     : node_(node),
-      // Each waiting request gets a number, so that its result can be matched to it. Start at a
-      // random number. `>> 1` keeps it below 2^63, so that counting up never overflows. `| 1`
-      // avoids 0, which means "no request".
+      // The ids of waiting requests begin at a random number. `>> 1` keeps it below 2^63, so that
+      // counting up never overflows. `| 1` avoids 0, which means "no request".
       next_context_(
           draw(node.config.raft.seed, node.config.raft.id.value(), node.config.incarnation) >> 1 |
           1) {}
@@ -64,16 +61,15 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
     }
     added_record_count = *added;
   }
-  // An ExecuteOnceRequest needs room in the table of idempotency keys. If the table is full, a
-  // follower refuses the request itself, so that it can promise the client that the command was not
-  // applied. If it forwarded the request, a refusal by the leader would not prove this: the network
-  // might deliver the request twice, and the leader might refuse one copy but apply the other.
+  // If the table of idempotency keys is full, a follower refuses the request itself instead of
+  // forwarding it. Only then can it promise the client that the command was not applied. A
+  // forwarded request can arrive twice, so the leader might refuse one copy but apply the other.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
-    // The table of idempotency keys is full. Its keys expire only when a log entry is applied, so
-    // in an idle cluster it would stay full for ever. To get a new entry, send the leader a
-    // harmless request: ask it to close a session that does not exist.
+    // Keys expire only when a log entry is applied, so in an idle cluster the table of idempotency
+    // keys would stay full for ever. Make the leader append a harmless entry, by asking it to close
+    // a session that does not exist.
     if (node_.raft->leader() != kNoNode) {
       node_.send(endpoint_of(node_.raft->leader()),
                  ClientRequest{.forwarded = true, .operation = CloseSessionRequest{}});
@@ -117,12 +113,11 @@ std::string Requests::command_error(std::string_view command) const {
                      kCommandBytesMax);
 }
 
-// Returns the largest number of new records, such as counters, that `command` can create. Returns
-// nullopt if the total number of records could then exceed record_count_max.
+// Returns how many new records, such as counters, `command` can create at most. Returns nullopt if
+// the total could then exceed record_count_max.
 //
-// Every node calls this before it proposes or forwards a command. On the leader, the total includes
-// the records that waiting commands will create. On a follower, the total is only approximate,
-// because its state may be out of date.
+// The leader also allows for the records that waiting commands will create. A follower can only
+// estimate the total, because its state may be out of date.
 std::optional<uint64_t> Requests::records_to_add(std::string_view command) const {
   const uint64_t used = node_.state.machine().record_count() + awaited_record_count_;
   const uint64_t room =
@@ -132,12 +127,11 @@ std::optional<uint64_t> Requests::records_to_add(std::string_view command) const
   return added;
 }
 
-// Tries to answer a follower's request for a read index without contacting other nodes. Returns
-// true if it has answered.
+// Tries to answer a follower's request for a read index at once. Returns true if it has answered.
 //
-// A leader must normally first ask a quorum whether it still leads. But the request already shows
-// that this follower accepts it as the leader. In a group of three, these two nodes are a quorum,
-// so there is no need to ask (see Raft::read_index_for()).
+// Normally, a leader must first ask a quorum whether it still leads. In a group of three, it need
+// not ask: the request shows that the follower still accepts it, and the two nodes together are a
+// quorum (see Raft::read_index_for()).
 bool Requests::answer_follower(Endpoint from, const ClientRequest& request) {
   const auto* question = std::get_if<ReadIndexRequest>(&request.operation);
   if (question == nullptr || is_client(from)) return false;
@@ -147,12 +141,12 @@ bool Requests::answer_follower(Endpoint from, const ClientRequest& request) {
   return true;
 }
 
-// Handles a new read. Most reads are queued until the leader has said how much of the log this node
-// must apply first. There are two exceptions:
-// - The client only needs a state that includes a certain entry, and this node has applied that
-//   entry. The read is answered at once.
-// - This node neither leads nor can ask the leader (`can_confirm` is false). The read is answered
-//   at once if the client accepts stale data, and refused otherwise.
+// Handles a new read. Normally, the read waits until the leader has said how much of the log the
+// answer must include. Two kinds of read do not wait:
+// - If the read names a log entry in `at_least` and this node has applied that entry, it is
+//   answered at once.
+// - If there is no leader to ask (`can_confirm` is false), the read gets stale data if the client
+//   accepts that, and is refused otherwise.
 void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_confirm) {
   WaitingRead read;
   read.client = client;
@@ -172,11 +166,11 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
   ask_at_ = node_.now + kUpToDateTimeouts * node_.config.raft.election_timeout_min;
 }
 
-// Asks the leader for a read index: the log index up to which this node must apply entries before
-// it may answer a read. All reads that have arrived in this step share one request.
+// Asks the leader how much of the log this node must apply before it may answer reads (the read
+// index). One request serves all reads that have arrived in this step.
 //
-// The node also asks from time to time when there are no reads. It thus knows when it was last up
-// to date, and can tell clients how old its data may be if it loses contact with the leader.
+// The node also asks now and then without any reads. If it later loses contact with the leader, it
+// can tell clients how old its data may be.
 void Requests::ask_for_read_index() {
   const Raft& raft = *node_.raft;
   if (node_.now >= ask_at_ && raft.leader() != kNoNode) {
@@ -188,9 +182,9 @@ void Requests::ask_for_read_index() {
     node_.inputs.emplace_back(ReadRequest{context});
     return;
   }
-  // The leader takes the term in this request as proof that this node has not voted for a newer
-  // leader. The term proves nothing if it is not durable yet, or if this node's log is damaged and
-  // it may have forgotten a vote. In these cases, send the term 0.
+  // By sending its term, this node promises the leader that it has not voted for a newer leader. It
+  // cannot promise this if the term is not on disk yet, or if its log is damaged. It then sends 0
+  // instead.
   const bool promises = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest question;
   question.request_id = context;
@@ -235,9 +229,8 @@ void Requests::forward(Endpoint client, ClientRequest&& request) {
   node_.send(endpoint_of(leader), std::move(request));
 }
 
-// Handles the leader's answer to a request that this node has sent. If the answer comes from an
-// earlier leader, it is ignored, because give_up_old_leader() has already answered the waiting
-// clients.
+// Handles the leader's answer to a request from this node. Answers from an earlier leader are
+// ignored, because give_up_old_leader() has already failed their requests.
 void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   if (from != endpoint_of(leader_)) {
     node_.note(NoteKind::forward_answer_late);
@@ -261,12 +254,11 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   forwards_.erase(forward);
 }
 
-// Handles the leader's answer to ask_for_read_index(). The answer says up to which index this node
-// must apply the log before it answers the waiting reads.
+// Handles the leader's answer to ask_for_read_index(). The answer says how much of the log this
+// node must apply before it answers the waiting reads.
 //
-// The index is also given to older reads that still have none, for example because their own
-// request was lost. This is safe because the leader chose the index after all of these reads had
-// arrived.
+// The answer also serves older reads that are still waiting, for example because their own request
+// was lost. This is safe, because they too had arrived before the leader answered.
 void Requests::on_read_index(const ClientResponse& response) {
   const auto [first, end] = find_context(reads_, response.request_id);
   if (first == end || first->index != LogIndex(0)) {
@@ -291,19 +283,17 @@ void Requests::on_read_index(const ClientResponse& response) {
   node_.inputs.emplace_back(Committed{response.index, response.term});
 }
 
-// Returns the first waiting read for which this node does not know yet how much of the log it must
-// have applied (the read index).
+// Returns the first waiting read that has not received its read index yet.
 std::deque<Requests::WaitingRead>::iterator Requests::first_without_index() {
   return std::partition_point(reads_.begin(), reads_.end(),
                               [](const WaitingRead& read) { return read.index != LogIndex(0); });
 }
 
-// Fails the requests that are waiting for an answer from a former leader, with the reason
-// kLeadershipLost. Their clients can then try again at once, instead of waiting for a timeout.
+// Fails the requests that are waiting for an answer from a former leader. Their clients can then
+// try again at once, instead of waiting for a timeout.
 //
-// Reads fail as soon as this node stops following that leader. Forwarded commands fail only when a
-// new leader is known. Until then, the old leader may still answer, and only its answer can say
-// whether a command was applied.
+// Reads fail as soon as this node stops following the old leader. Forwarded commands wait until a
+// new leader is known, because the old leader may still report whether they were applied.
 void Requests::give_up_old_leader() {
   const NodeId leader = node_.raft->leader();
   leaderless_since_ = leader == kNoNode ? std::min(leaderless_since_, node_.now) : kNever;
@@ -543,9 +533,8 @@ void Requests::answer_failure(Endpoint client, uint64_t request_id, Outcome outc
   node_.send(client, std::move(response));
 }
 
-// Tells a client that its request was refused and will not be applied. Call this only for a request
-// that has not entered the log and was not forwarded, because otherwise this promise could be
-// wrong.
+// Tells a client that its request was refused and will never be applied. Do not call this for a
+// request that has entered the log or was forwarded, because such a request may still be applied.
 void Requests::answer_refused(Endpoint client, uint64_t request_id) {
   if (node_.raft->transfer_to() != kNoNode) {
     node_.note(NoteKind::request_refused_transfer, node_.raft->transfer_to());

@@ -41,13 +41,10 @@ class Requests {
   // Proposes all commands that have arrived since the last call, together in a single log entry.
   // This saves work, because replicating an entry costs more than executing a typical command.
   void propose_commands();
-  // Asks how much of the log this node must apply before it can answer the reads that have arrived
-  // since the last call. The answer is called the read index. A leader asks its own Raft object,
-  // and a follower asks the leader.
+  // Asks how much of the log this node must apply before it can answer the new reads (the read
+  // index). A leader asks its own Raft object, and a follower asks the leader.
   void ask_for_read_index();
-  // Handles an answer from the leader. The answer contains either the result of a forwarded
-  // command, or a read index, up to which this node must apply the log before it answers the
-  // waiting reads.
+  // Handles an answer from the leader to a forwarded command or to ask_for_read_index().
   void on_leader_answer(Endpoint from, const ClientResponse& response);
 
   // ---- After a Raft step
@@ -77,9 +74,8 @@ class Requests {
   uint64_t proposed_count() const { return proposed_count_; }
 
  private:
-  // A write whose client is waiting for the answer. Writes that share a log entry were proposed to
-  // Raft together. They have the same `context`, which identifies the proposal, and the same
-  // deadline, and they are always answered together.
+  // A write whose client is waiting for the answer. Writes that share a log entry have the same
+  // `context` and the same deadline, and are always answered together.
   struct WaitingWrite {
     uint64_t context;
     Endpoint client;
@@ -91,14 +87,12 @@ class Requests {
     // state machine.
     uint64_t added_record_count;
   };
-  // This value of WaitingRead::client means that nobody waits for the answer to the read. The node
-  // itself starts such reads to find out whether its state is up to date (see
-  // ask_for_read_index()).
+  // Stands in for the client of a read that needs no answer. The node starts such reads itself, to
+  // check that its state is up to date (see ask_for_read_index()).
   static constexpr Endpoint kNobody{0};
-  // A read that cannot be answered yet. It waits first for its read index, which says how much of
-  // the log the answer must include, and then until the log is applied up to that index. All reads
-  // that arrive in the same step share one request for the read index. `context` is the id of that
-  // request.
+  // A read that cannot be answered yet. First, the node finds out how much of the log the answer
+  // must include (the read index). Then it waits until it has applied that much. Reads that arrive
+  // in the same step share a read index, and have the same `context`.
   struct WaitingRead {
     uint64_t context = 0;
     Endpoint client;
@@ -111,8 +105,7 @@ class Requests {
     // True if the leader relied on its lease for this read, instead of asking a quorum to confirm
     // that it still leads (see ClientResponse::by_lease).
     bool by_lease = false;
-    // The query that the state machine answers. There is no query if the client has sent a
-    // ReadIndexRequest. The answer is then the read index itself.
+    // The client's query. Empty if the client has asked only for the read index (ReadIndexRequest).
     std::optional<QueryRequest> query;
   };
   // A command that this node has forwarded to the leader. It has two request ids: `request_id` is
@@ -156,12 +149,12 @@ class Requests {
   uint64_t command_count_ = 0;
   uint64_t proposed_count_ = 0;
 
-  // The id for the next request that has to wait. Such an id is called a context. It comes back
-  // with the result from Raft or from the leader, so that this node can find the request again. The
-  // ids only increase, which keeps writes_, reads_ and forwards_ sorted.
+  // The id (`context`) for the next request that has to wait. Raft or the leader returns the id
+  // with the result, so that this node can find the request again. The ids only increase, which
+  // keeps the queues of waiting requests sorted.
   //
-  // After every restart, the ids begin at a new random value, so that a late answer to an old
-  // request is not mistaken for the answer to a new one.
+  // After a restart, the ids begin at a new random value, so that late answers to old requests do
+  // not match new ones.
   uint64_t next_context_;
   std::deque<WaitingWrite> writes_;
   // How many new records, such as counters, the waiting writes in writes_ may still create. The
@@ -172,21 +165,18 @@ class Requests {
   // and wait until the log is applied up to it. Those at the back are still waiting for their read
   // index.
   std::deque<WaitingRead> reads_;
-  // All reads that arrive in the same step share one request for a read index. This is the id of
-  // that request for the current step, or 0 if no read has arrived yet. Each of the reads stores
-  // the id in WaitingRead::context.
+  // The id that all reads of the current step share, so that one request for a read index serves
+  // them all. 0: no read has arrived in this step yet.
   uint64_t new_reads_context_ = 0;
-  // At this time, the node asks the leader whether its state is up to date, even if no client wants
-  // to read. So the node always knows roughly how old its state is (see ask_for_read_index()).
+  // When the node next checks with the leader that its state is up to date, even if no client wants
+  // to read. These checks let it tell clients how old its state may be (see ask_for_read_index()).
   Time ask_at_ = Time::min();
-  // The latest time at which this node's state is known to have been up to date: it includes
-  // everything that was committed before then. The node uses it to tell clients how old an answer
-  // may be (ClientResponse::age). Time::min() if no such time is known yet.
+  // The last time at which this node is known to have been up to date, or Time::min() if there is
+  // none. From this time, the node computes how old an answer may be (ClientResponse::age).
   Time up_to_date_at_ = Time::min();
   std::deque<Forward> forwards_;
-  // The last leader that this node has known, which may be this node itself. A follower sends its
-  // forwarded commands (forwards_) and its requests for a read index to this leader, and expects
-  // the answers from there.
+  // The last leader that this node has known, which may be this node itself. A follower forwards
+  // commands to this leader, and accepts answers only from there.
   NodeId leader_;
   // The time since which this node has known no leader. kNever: the node knows the leader.
   Time leaderless_since_ = kNever;

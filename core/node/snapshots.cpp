@@ -83,9 +83,8 @@ void Snapshots::drop() {
 Time Snapshots::deadline(Time now) const {
   if (is_reading_state()) return now;
   Time deadline = kNever;
-  // Wake up when the next snapshot is due, but only if that time is still in the future. An overdue
-  // snapshot is waiting for something else, such as the end of the previous snapshot, so waking up
-  // at once would not help. It is not forgotten, because every wake-up checks whether it can begin.
+  // Wake up when the next snapshot is due. If it is already overdue, it is waiting for something
+  // else, such as the end of the previous snapshot, so waking up now would not help.
   if (due_at_ > now) deadline = due_at_;
   if (node_.storage.is_full()) deadline = std::min(deadline, std::max(room_due_at_, now));
   return deadline;
@@ -93,8 +92,8 @@ Time Snapshots::deadline(Time now) const {
 
 // ---- Deleting old log entries
 
-// If there is a new durable snapshot, and this node has applied everything that it covers, tells
-// Raft and the storage how much of the log they can remove.
+// Tells Raft and the storage how much of the log they can delete after a new snapshot. Does nothing
+// until the snapshot is durable and this node has applied all entries that it covers.
 void Snapshots::maybe_adopt() {
   const std::optional<SnapshotId>& held = node_.storage.snapshot();
   if (!held || held->last.index > node_.state.applied_index()) return;
@@ -104,10 +103,9 @@ void Snapshots::maybe_adopt() {
   node_.storage.compact(base);
 }
 
-// Returns the index up to which the log can be deleted, now that a snapshot covers the entries up
-// to `last`. The node does not delete all of these entries, but keeps the newest ones, up to a size
-// of kept_log_bytes. A follower that is only slightly behind can then get them instead of the whole
-// snapshot.
+// Returns the index up to which the log can be deleted, now that a snapshot covers it up to `last`.
+// The node keeps up to kept_log_bytes of the entries before that point, so that a follower that is
+// only slightly behind does not need the whole snapshot.
 LogIndex Snapshots::log_base_after(LogIndex last) const {
   const Log& log = node_.raft->log();
   LogIndex base = std::min(last, node_.raft->durable_index());
@@ -121,10 +119,9 @@ LogIndex Snapshots::log_base_after(LogIndex last) const {
   return base;
 }
 
-// Frees space if the disk is full, by deleting all log entries that the snapshot covers. Normally,
-// some of these entries are kept on disk for slow followers. The node still has them in memory, and
-// can send them until it restarts. After a restart, it must send slow followers the snapshot
-// instead.
+// If the disk is full, frees space by deleting all log entries that the snapshot covers. This
+// includes the entries that are normally kept for slow followers. The node can still send those
+// from memory until it restarts.
 void Snapshots::make_room(Time now) {
   if (node_.storage.is_full() && now >= room_due_at_) {
     room_due_at_ = now + node_.config.raft.heartbeat_interval;
@@ -147,9 +144,9 @@ void Snapshots::maybe_begin(Time now) {
   const bool due = for_room || requested_ || unreadable_ || now >= due_at_ ||
                    applied_bytes_ >= node_.config.snapshot_log_bytes;
   if (!due || phase_ != Phase::kNone) return;
-  // Do not begin a snapshot while the old one is being sent to a follower, because the new snapshot
-  // would replace its file. The exception is an old snapshot that has become unreadable: it is of
-  // no use to the follower, so replace it at once.
+  // Wait while the current snapshot is being sent to a follower, because a new snapshot would
+  // replace its file. But do not wait if the current snapshot is unreadable, because the follower
+  // then needs a new one.
   const bool again = std::exchange(unreadable_, false);
   if (!again && node_.raft->is_sending_snapshot()) return;
   requested_ = false;
@@ -162,9 +159,8 @@ void Snapshots::maybe_begin(Time now) {
   if (applied < held) return;
   if (again) node_.note(NoteKind::snapshot_unreadable, kNoNode, held.value());
   if (!again && applied == held) return;
-  // Skip the snapshot if no entry was applied since the last attempt, because its content would be
-  // the same. But try again if the disk is full: the last attempt may have failed for lack of
-  // space, and there may be enough space by now.
+  // If no entry was applied since the last attempt, the snapshot would be the same, so skip it. On
+  // a full disk, try anyway, because the last attempt may have failed only for lack of space.
   if (!again && !for_room && applied <= tried_at_) return;
   tried_at_ = applied;
   node_.note(NoteKind::snapshot_begun, kNoNode, applied.value());
@@ -202,9 +198,8 @@ void Snapshots::on_read(const SnapshotId& id, uint64_t piece, const std::string&
       piece_reads_.begin(), piece_reads_.end(),
       [&](const PieceRead& read) { return read.request.id == id && read.request.piece == piece; });
   if (found == piece_reads_.end()) return;
-  // Empty `data` means that the disk could not read the piece. If this makes the node's newest
-  // snapshot unusable, the node must take a new one. Raft then sends the new snapshot to the
-  // follower instead.
+  // Empty `data` means that the piece could not be read. If it belongs to the newest snapshot, the
+  // node must take a new snapshot to send to the follower.
   if (data.empty() && node_.storage.snapshot() == id) unreadable_ = true;
   if (!data.empty()) {
     found->request.data = Bytes(data);
@@ -227,11 +222,11 @@ void Snapshots::handle_pieces(Output& output) {
 void Snapshots::receive_piece(SnapshotRequest&& request) {
   // If the disk is full, this piece cannot be stored, so ignore it. The leader will send it again.
   if (node_.storage.is_full()) return;
-  // Ignore the piece if this node has already committed all entries that the snapshot covers. This
-  // happens if Raft has accepted the piece and then installed a newer snapshot in the same step.
+  // Ignore the piece if everything in its snapshot is already committed on this node. Raft has
+  // checked this too, but may have installed a newer snapshot since then.
   if (request.id.last.index <= node_.raft->commit_index()) return;
-  // Ignore this piece if the previous one is still being stored. The node will ask the leader for
-  // the next piece when it is ready. Also ignore the piece if the snapshot is already complete.
+  // Ignore the piece if this node is not waiting for one: either it is still storing the previous
+  // piece, or it already has them all. It asks the leader for the next piece when it is ready.
   if (incoming_ && phase_ != Phase::kCollecting) return;
   if (request.piece == 0 && (!incoming_ || incoming_->id != request.id)) {
     drop();

@@ -60,9 +60,9 @@ class Snapshots {
   Time deadline(Time now) const;
 
  private:
-  // How far the writing of the current snapshot has got. The storage writes only one snapshot at a
-  // time: either one that this node is taking itself, or one that is arriving from the leader (see
-  // incoming_). If a snapshot from the leader begins to arrive, the node abandons its own.
+  // How far the writing of the current snapshot has got. There is only one such snapshot at a time:
+  // either this node's own, or one that is arriving from the leader. The node abandons its own
+  // snapshot if the leader's begins to arrive.
   enum class Phase : uint8_t {
     // There is no unfinished snapshot.
     kNone,
@@ -86,8 +86,8 @@ class Snapshots {
     // The hash of all pieces that have arrived so far. After the last piece, it must be equal to
     // the hash in `id`.
     uint64_t hash = 0;
-    // The next three fields are copied from the leader's message with the newest piece. This node
-    // echoes them in its reply, so that the leader knows which message is being answered.
+    // These three fields are copied from the message that brought the newest piece. This node
+    // repeats them in its reply, so that the leader knows which message is being answered.
     Term term;
     uint64_t round = 0;
     Time sent_at;
@@ -122,11 +122,11 @@ class Snapshots {
   NodeParts& node_;
 
   Phase phase_ = Phase::kNone;
-  // Whether the storage's last write_piece() or finish_snapshot() has succeeded. The value is set
-  // when the storage reports the result, and is cleared when advance() has handled it.
+  // The result of the storage's last write_piece() or finish_snapshot(): true if it has succeeded.
+  // Empty until the result arrives, and again after advance() has handled it.
   std::optional<bool> written_;
-  // Reads the state of this node, piece by piece, for the snapshot that the node is writing. Empty
-  // if the node is not writing a snapshot of its own state, or has already read all of it.
+  // Reads this node's state, piece by piece, while the node takes a snapshot. Empty when there is
+  // nothing left to read.
   std::optional<SnapshotReader> reader_;
   // The piece that was read last. This is not a local variable, so that its memory can be reused
   // for the next piece.

@@ -37,9 +37,9 @@ struct Recovered {
     kEmpty,
     // The stored data is undamaged: everything that was ever reported as durable is still there.
     kWhole,
-    // Data that was durable is missing or unreadable, and `message` says which. The other fields of
-    // Recovered contain what is left. The node joins its group with this data, but does not vote or
-    // count towards a quorum until the leader has repaired its log (see StorageWrite::whole).
+    // Data that was once durable is missing or unreadable. `message` describes the damage, and the
+    // other fields contain what is left. The node starts, but does not vote or count towards a
+    // quorum until the leader has repaired its log.
     kDamaged,
     // The storage must not be used. For example, it belongs to another node, has another format, is
     // in use by another process, or cannot be opened. `message` says what is wrong.
@@ -49,8 +49,8 @@ struct Recovered {
   // The identity of the node to which the stored data belongs. All zero if nothing is stored
   // (kEmpty).
   Identity identity;
-  // The node's term and vote. The vote kForgottenVote means that damage on the disk may have
-  // destroyed newer values: the node may already have voted in a later term than this one.
+  // The node's term and vote. If damage to the disk may have destroyed the newest values, the vote
+  // is kForgottenVote, and the term may be too low.
   HardState hard_state;
   // The last entry that compaction has removed from the log. `entries` begin right after it. Its
   // index is 0 if nothing was removed yet.
@@ -74,13 +74,13 @@ struct Recovered {
 // (the term and the vote), deletes the old log if `reset` is set, and then writes `entries`.
 struct StorageWrite {
   std::optional<HardState> hard_state;
-  // The log entries to write, with consecutive indexes. If the first one has the index 7, for
-  // example, all stored entries from 7 on are replaced. Even if a crash interrupts the write,
-  // recovery never returns one of the replaced entries after a new one.
+  // The log entries to write, with consecutive indexes. If they begin at index 7, for example, they
+  // replace all stored entries from 7 on. Even a crash during the write never leaves an old entry
+  // after a new one.
   std::vector<Entry> entries;
-  // Set only when a snapshot from the leader replaces the log. It names the last entry that the
-  // snapshot covers, and the snapshot must already be durable. The storage deletes all stored
-  // entries, and begins a new log after this entry before it writes `entries`.
+  // Set if a snapshot from the leader replaces the log. The value is the snapshot's last entry. The
+  // storage deletes all stored entries, and begins a new log after this entry. The snapshot must
+  // already be durable.
   std::optional<EntryMark> reset = {};
   // True: the repair of this node's damaged log is complete. So when the node is restarted later,
   // recovery reports the log as undamaged (kWhole) again.
@@ -91,9 +91,9 @@ struct StorageWrite {
 class StorageClient {
  public:
   virtual ~StorageClient() = default;
-  // If `durable` is true, the current write has reached the disk. If it is false, the storage has
-  // failed, which can also happen while no write is under way. After a failure nobody knows which
-  // part of the write is on disk. So the node must stop, and the storage accepts no further write.
+  // Called when the current write has reached the disk (`durable` is true), or when the storage has
+  // failed (`durable` is false). A failure can be reported even while no write is under way. The
+  // node must then stop, because nobody knows what the disk contains.
   virtual void on_storage_done(bool durable, const std::string& error) = 0;
   // Called when write_piece() or finish_snapshot() has completed.
   // - If `ok` is true after finish_snapshot(), the snapshot is durable and was read back without
@@ -113,9 +113,9 @@ class Storage {
  public:
   virtual ~Storage() = default;
 
-  // Reads everything that is stored, and waits until all data was read. The result is kRefused if
-  // the stored data does not belong to `expected`. If nothing is stored yet, `expected` is stored
-  // together with the first write.
+  // Reads everything that is stored, and blocks until this is done. `expected` is the identity of
+  // this node. If the data belongs to another node, the result is kRefused. If nothing is stored
+  // yet, the first write also stores `expected`.
   // REQUIRES: this function is called exactly once, before all other functions.
   virtual Recovered recover(const Identity& expected, StorageClient* client) = 0;
 

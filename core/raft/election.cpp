@@ -66,12 +66,11 @@ bool Raft::is_up_to_date(const VoteRequest& request) const {
   return request.last_log_index >= log_.last_index();
 }
 
-// Returns true if this node must refuse to vote for `candidate`, because it believes that another
-// node still leads (thesis §4.2.3):
-// - A leader always believes this, because it would have stepped down if it had lost contact with a
-//   quorum.
-// - A follower believes this if it has heard from its leader within election_timeout_min, unless
-//   that leader is itself the candidate.
+// Returns true if this node believes that a node other than `candidate` still leads. It then
+// refuses to vote (thesis §4.2.3).
+//
+// A follower believes this if it has heard from that leader within election_timeout_min. A leader
+// always believes it, because it steps down when it loses contact with a quorum.
 bool Raft::hears_other_leader(NodeId candidate) const {
   if (is_leader()) return true;
   return leader_ != kNoNode && leader_ != candidate &&
@@ -96,10 +95,9 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
         0);
   }
-  // Ignore the request if the candidate's term is implausibly far above this node's term. Otherwise
-  // a single forged message could raise the term to its maximum, and no further election would be
-  // possible. A pre-vote request contains the candidate's next term, so subtract 1 to get its
-  // current term.
+  // Ignore the request if the candidate's term is implausibly high, so that a forged message cannot
+  // use up all term numbers. A pre-vote request contains the candidate's next term, so subtract 1
+  // to get its current term.
   if (!is_in_reach(from, pre_vote ? request.term - 1 : request.term)) return;
   if (!pre_vote && request.term > term()) {
     note(NoteKind::higher_term_seen, from, request.term.value(), term().value());
@@ -158,9 +156,9 @@ void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
   }
 }
 
-// Handles the leader's request that this node take over (thesis §3.10). The node starts an election
-// at once, and normally wins, because the leader has first brought its log up to date. It skips the
-// pre-vote, which the other nodes would refuse while they still hear from the leader.
+// Starts an election at once, because the leader has asked this node to take over (thesis §3.10).
+// This node normally wins, because it has already received the leader's whole log. It skips the
+// pre-vote, since the other nodes still hear from the leader and would refuse.
 void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
   const bool follows = role_ == Role::kFollower && leader_ == from && timeout_now.term == term();
   if (!follows || is_repairing() || full_ || !may_campaign()) {
@@ -168,9 +166,9 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
     return;
   }
   note(NoteKind::transfer_received, from);
-  // A new leader normally waits before it commits, because an old leader may still hold a lease and
-  // answer reads without asking other nodes. After a transfer, there is no need to wait: the old
-  // leader has given up its own lease, and has already waited for all earlier leases to end.
+  // If this node wins, it can commit at once, without waiting for the leases of earlier leaders to
+  // end. The leader that is handing over has given up its own lease, and has already waited for all
+  // older ones.
   leases_end_at_ = Time::min();
   start_election(/*transfer=*/true);
 }

@@ -34,9 +34,9 @@ struct Entry {
   friend bool operator==(const Entry&, const Entry&) = default;
 };
 
-// Identifies an entry that is no longer stored, such as the last entry that a snapshot covers. Two
-// entries with the same index and term are always equal, and so are all entries before them (the
-// log matching property, thesis §3.5). So an EntryMark identifies the whole log up to this entry.
+// Identifies a log entry without holding its data, for example the last entry that a snapshot
+// covers. The index and the term are enough for this, because two entries with the same index and
+// term are always equal (thesis §3.5).
 struct EntryMark {
   LogIndex index;
   Term term;

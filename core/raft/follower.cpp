@@ -36,9 +36,9 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
   expect_lease(request.lease);
   hear_of_repair(from, request);
   const LogIndex prev = request.prev_log_index;
-  // True if the whole append lies in the part of the log that this node has already compacted away.
-  // The consistency check can then be skipped, because compacted entries are committed, and
-  // committed entries are the same on all nodes.
+  // True if compaction has already removed all entries of this append from the log. There is then
+  // no need to compare the logs: compaction removes only committed entries, and these are the same
+  // on all nodes.
   const bool compacted = prev < log_.base_index();
   if (!compacted && (prev > log_.last_index() || log_.term_at(prev) != request.prev_log_term)) {
     refuse_append(from, request);
@@ -69,10 +69,9 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
 // Answers a message from a leader whose term is over. The answer contains the newer term, so that
 // the old leader steps down.
 //
-// Normally, an answer copies `round` and `sent_at` from the request, which confirms to the leader
-// that it still leads. This answer must not do so. If the old leader were re-elected before the
-// answer arrives, it would take the answer as a confirmation for its new term, and could answer
-// reads without the support of a quorum.
+// Unlike other answers, this one does not copy `round` and `sent_at` from the request. The old
+// leader may be re-elected before the answer arrives, and would then mistake these values for proof
+// that this node follows it.
 void Raft::refuse_stale_term(NodeId from, Term stale) {
   note(NoteKind::append_refused_stale_term, from, stale.value(), term().value());
   send_durable(from, AppendReply{.term = term(),
@@ -89,9 +88,8 @@ void Raft::refuse_stale_term(NodeId from, Term stale) {
                                  .priority = priority()});
 }
 
-// Returns true if this node can accept `from` as the leader of `term`. In particular, it returns
-// false if this node already knows another leader for that term, because a term has only one leader
-// (thesis §3.4).
+// Returns true if this node can accept `from` as the leader of `term`. It cannot, for example, if
+// it already knows another leader for that term (thesis §3.4).
 // REQUIRES: `term` is not lower than the current term.
 bool Raft::can_lead(NodeId from, Term term) {
   if (!is_in_reach(from, term)) return false;
@@ -101,10 +99,9 @@ bool Raft::can_lead(NodeId from, Term term) {
   return false;
 }
 
-// Makes this node ignore the leader `from` for a while. Called when no honest leader could have
-// sent its message, for example because it contradicts committed entries. Either the message or the
-// leader's log is then forged. A leader with a forged log can never commit anything. If its
-// followers stop answering it, it has to step down, and another node can be elected.
+// Makes this node ignore the leader `from` for a while, because it has sent a message that no
+// honest leader would send. Such a leader may have a forged log, with which it can never commit
+// anything. If its followers ignore it, it has to step down, and another node can be elected.
 void Raft::distrust(NodeId from) {
   distrusted_ = from;
   distrusted_until_ = now_ + kDistrustTimeouts * config_.election_timeout_min;
@@ -128,15 +125,14 @@ bool Raft::is_possible(const AppendRequest& request) const {
   return term <= request.term;
 }
 
-// Returns false if `request` contains a change of the group's members that no honest leader would
-// make. The check is necessary because a node uses a new list of members as soon as the list is in
-// its log, even before it is committed. A forged list could therefore shut out all honest nodes.
+// Returns false if `request` changes the group's members in a way that no honest leader would. A
+// new list of members applies even before it is committed, so a forged list could immediately
+// exclude all honest nodes.
 // REQUIRES: the log holds the entry before the first entry of `request`.
 bool Raft::can_change_members(const AppendRequest& request) const {
   const auto is_change = [](const Entry& entry) { return entry.type == EntryType::kMembers; };
   if (std::none_of(request.entries.begin(), request.entries.end(), is_change)) return true;
-  // Only the changes of the members after this index need to be checked. It is the index of the
-  // newest change that is already committed.
+  // The index of the newest committed change of the members. Only later changes need to be checked.
   const LogIndex settled = members_at_.front().index;
   Members before;
   for (const MembersAt& each : members_at_) {
@@ -168,9 +164,9 @@ void Raft::follow(NodeId leader, Term term) {
   reset_election_deadline();
 }
 
-// Removes the entries from `request` that compaction has already removed from this node's log. Only
-// committed entries are compacted. They are the same in the log of every leader (thesis §3.6.3), so
-// they need no comparison.
+// Drops the entries from `request` that this node has already deleted from its log during
+// compaction. They need not be checked, because they are committed, and every leader has the same
+// committed entries (thesis §3.6.3).
 void Raft::skip_compacted(AppendRequest& request) const {
   const LogIndex base = log_.base_index();
   if (request.prev_log_index >= base) return;
@@ -182,11 +178,11 @@ void Raft::skip_compacted(AppendRequest& request) const {
   if (request.prev_log_index == base) request.prev_log_term = log_.term_at(base);
 }
 
-// Called when this node's disk is full. Cuts `request` off at the first entry that the log does not
-// hold yet, because there is no room to store it.
+// Called when this node's disk is full. Removes the new entries from `request`, because there is no
+// room to store them.
 //
-// No-op entries are still accepted, because the storage reserves space for them. Without its no-op,
-// a new leader could neither commit anything nor answer reads.
+// A new leader's no-op entry is still accepted, because the leader cannot commit anything or answer
+// reads without it. The storage reserves space for such entries.
 void Raft::leave_new_entries(NodeId from, AppendRequest& request) {
   const auto is_new = [&](const Entry& entry) {
     return entry.index > log_.last_index() || log_.term_at(entry.index) != entry.term;
@@ -200,10 +196,10 @@ void Raft::leave_new_entries(NodeId from, AppendRequest& request) {
   request.entries.erase(first, request.entries.end());
 }
 
-// Appends the entries of `request` to the log, and returns true if the log has changed. An entry
-// that the log already holds with the same term is skipped, not overwritten. Overwriting an entry
-// deletes all later ones, so a late or duplicated request could otherwise destroy entries that this
-// node has acknowledged.
+// Appends the entries of `request` to the log, and returns true if the log has changed.
+//
+// Entries that the log already has are skipped. Overwriting them would also delete all later
+// entries, which this node may already have acknowledged.
 bool Raft::append_entries(AppendRequest& request) {
   bool changed = false;
   for (Entry& entry : request.entries) {
@@ -227,9 +223,9 @@ bool Raft::append_entries(AppendRequest& request) {
   return changed;
 }
 
-// Refuses an append, because the log does not match the leader's log at prev_log_index (thesis
-// §3.5). The answer contains the highest index at which the two logs can still agree. With this
-// hint, the leader skips a whole term in each round trip instead of a single entry.
+// Refuses an append, because the two logs do not match at prev_log_index (thesis §3.5). The answer
+// names the highest index at which they may still match, so that the leader need not go back one
+// entry at a time.
 void Raft::refuse_append(NodeId from, const AppendRequest& request) {
   const LogIndex prev = request.prev_log_index;
   AppendReply reply;
@@ -253,28 +249,25 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
 }
 
 // Returns true if this node may acknowledge entries now. It must wait in two cases:
-// - The current term is not durable yet.
-// - A snapshot has replaced the log, but the old log is still on disk. If the node crashed now and
-//   the snapshot file were damaged, the node would restart from the old log, without noticing that
-//   it had lost acknowledged entries.
+// - The current term is not on disk yet.
+// - A snapshot has replaced the log, but the old log is still on disk. After a crash, the node
+//   could fall back to the old log without noticing that acknowledged entries are missing.
 bool Raft::may_acknowledge() const {
   const auto is_reset = [](const Persisting& write) { return write.reset; };
   return durable_hard_state_.term == term() && !persist_owed_.reset &&
          std::none_of(persisting_.begin(), persisting_.end(), is_reset);
 }
 
-// Tells the leader that this node's log matches the leader's log up to `verified`. If these entries
-// are not durable yet, the answer waits until the disk has synced them.
+// Tells the leader that the two logs match up to the index `verified`. The answer waits until these
+// entries are on disk.
 //
-// A heartbeat is answered without this wait, so that the leader does not mistake a node with a slow
-// disk for a dead one. That answer confirms only the entries that are already durable.
+// Heartbeats are answered at once, so that a node with a slow disk does not seem dead. Such an
+// answer confirms only the entries that are already on disk.
 void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
   const bool may_answer = may_acknowledge();
   if (durable_index_ < verified || !may_answer) {
-    // The answer must wait for the disk. One acknowledgement will later answer all appends that are
-    // waiting, so remember only their highest `round` and `sent_at`. From these, the leader learns
-    // how recently this node still followed it. Values from different leaders are never mixed,
-    // because a new term resets acknowledge_owed_.
+    // The answer must wait for the disk. A single acknowledgement will later answer all waiting
+    // appends, so remember only the highest `round` and `sent_at`.
     owed_round_ = acknowledge_owed_ ? std::max(owed_round_, request.round) : request.round;
     owed_sent_at_ = acknowledge_owed_ ? std::max(owed_sent_at_, request.sent_at) : request.sent_at;
     acknowledge_owed_ = true;
@@ -300,11 +293,11 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
                             .priority = priority()});
 }
 
-// If this node's log is damaged, learns from the leader's `request` up to which index the log must
-// be restored.
+// If this node's log is damaged, takes from `request` the index up to which the log must be
+// restored.
 //
-// The request must carry the number of the current repair, which changes at every restart. An index
-// from before the restart could be too low, because the node may have lost more entries since then.
+// An index that was meant for an earlier repair is ignored. It could be too low, because the node
+// may have lost more entries since then.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
@@ -355,10 +348,8 @@ void Raft::on_snapshot_request(NodeId from, SnapshotRequest& request) {
   const LogIndex end = last.index;
   if (end <= commit_index_) {
     note(NoteKind::snapshot_piece_not_wanted, from, end.value(), commit_index_.value());
-    // This node has already committed everything that the snapshot covers, and committed entries
-    // are the same on all nodes. So this node does not need the snapshot. It tells the leader that
-    // its log matches the leader's log up to the end of the snapshot, as if it had received an
-    // append.
+    // This node does not need the snapshot, because it has already committed all entries that the
+    // snapshot covers. Acknowledge these entries as if they had arrived in an append.
     verified_index_ = std::max(verified_index_, end);
     AppendRequest held;
     held.prev_log_index = end;
@@ -371,9 +362,9 @@ void Raft::on_snapshot_request(NodeId from, SnapshotRequest& request) {
   out_->snapshot_pieces.push_back(std::move(request));
 }
 
-// Called when a snapshot from the leader is durable. If the log durably holds the last entry that
-// the snapshot covers, the entries after it are kept (thesis §5.2). Otherwise the whole log is
-// dropped, and a new log begins after the snapshot.
+// Installs a snapshot from the leader, once the snapshot is durable. If the log on disk already
+// contains the snapshot's last entry, the entries after it are kept (thesis §5.2). Otherwise, the
+// snapshot replaces the whole log.
 void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
   const EntryMark& last = installed.id.last;
   if (!snapshot_ || snapshot_->last.index < last.index) snapshot_ = installed.id;
@@ -414,9 +405,9 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
   acknowledge(held, last.index);
 }
 
-// Called when this node has learned that the leader has committed an entry. If this node's log
-// contains the same entry, the two logs are equal up to this entry (the log matching property,
-// thesis §3.5). So everything up to this entry is committed in this node's log, too.
+// Handles the news that the leader has committed an entry. If this node has the same entry, it
+// commits its own log up to there. This is safe because two logs that share an entry also share all
+// earlier entries (thesis §3.5).
 void Raft::on_committed(const Committed& committed) {
   if (log_.holds({committed.index, committed.term, LogTime()})) advance_commit(committed.index);
 }

@@ -92,10 +92,9 @@ const Raft::Progress* Raft::best_successor() const {
 // Hands leadership over to a follower that has caught up and has a higher priority than this
 // leader.
 //
-// The transfer can fail again and again, for example if the follower can reach this leader but not
-// a quorum. Because clients must wait during each attempt, the leader pauses between attempts, and
-// doubles the pause each time. After a long time without attempts, it starts with the shortest
-// pause again.
+// Clients must wait during each attempt, and the attempts can keep failing, for example if the
+// follower cannot reach a quorum. So the leader pauses between attempts, and doubles the pause each
+// time.
 void Raft::maybe_yield() {
   const auto is_preferred = [&](const Progress& each) { return each.priority > priority(); };
   if (std::none_of(leading_->followers.begin(), leading_->followers.end(), is_preferred)) return;
@@ -111,10 +110,11 @@ void Raft::maybe_yield() {
   on_transfer(Transfer{best->id});
 }
 
-// Completes a transfer of leadership by asking the chosen follower to start an election. The
-// function first waits until the leader's whole log is committed and is durable on that follower.
-// This ensures that no client's write is lost, and that no other node has a better log than the
-// follower. If the transfer takes too long, the function cancels it.
+// Completes a transfer of leadership by asking the chosen follower to start an election. Cancels
+// the transfer if it takes too long.
+//
+// The leader first waits until its whole log is committed and the follower has stored all of it.
+// Then no write is lost, and no other node has a newer log than the follower.
 void Raft::maybe_transfer() {
   if (transfer_to() == kNoNode) return;
   const Progress* chosen = leading_->find(transfer_to());
@@ -169,9 +169,9 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
     }
     if (is_silent(*progress)) silent.push_back(member.id.value());
     const uint64_t lag = log_.last_index() - progress->match_index;
-    // A small lag alone does not prove that a learner has caught up: if the log is short, even a
-    // learner with no entries lags only a little. So it must also have acknowledged at least one
-    // entry.
+    // A learner has caught up if it lags only a little, and has acknowledged at least one entry.
+    // The second condition matters if the log is short, because even an empty learner then lags
+    // only a little.
     const bool has_caught_up =
         progress->match_index > LogIndex(0) && is_close(*progress) && progress->repair == 0;
     if (!now->votes && !has_caught_up) {
@@ -228,9 +228,8 @@ void Raft::maybe_end_change() {
 
 // Updates the list of followers, so that it contains all current members except this node.
 //
-// For each follower that is added, the leader ignores answers to messages that it sent before
-// `loss_known_at`. Such an answer could come from an earlier node with the same id, and acknowledge
-// entries that the new follower does not have.
+// A new follower may have the same id as an earlier node, whose answers may still be on their way.
+// So the leader ignores answers to messages that it sent to this id before `loss_known_at`.
 void Raft::update_followers(Time loss_known_at) {
   std::erase_if(leading_->followers,
                 [&](const Progress& each) { return members().find(each.id) == nullptr; });
@@ -266,12 +265,10 @@ LogTime Raft::log_time_now() const {
   return std::max(log_.last_log_time(), leading_->log_time_base + elapsed);
 }
 
-// A read must wait for two things (thesis §6.4):
+// Queues a read. Before the read is answered, two things must happen (thesis §6.4):
 // - The state machine must apply everything that was committed when the read arrived. A new leader
-//   knows what is committed only when the first entry of its own term (the no-op) is committed. So
-//   the read waits for this entry, too.
-// - After the read has arrived, a quorum must confirm that this node still leads. This is not
-//   necessary if the leader has a lease.
+//   does not know yet what is committed, so it waits until its own first entry is applied.
+// - A quorum must confirm that this node still leads, unless the leader has a lease.
 void Raft::on_read_request(const ReadRequest& request) {
   if (!is_leader()) {
     out_->reads_refused.push_back(request.context);
@@ -308,18 +305,17 @@ void Raft::on_read_request(const ReadRequest& request) {
 bool Raft::has_lease() const {
   const EntryMark newest = log_.mark_at(commit_index_);
   if (newest.term != term() || leading_->lease_given_up) return false;
-  // Convert the entry's timestamp back to the time on this leader's clock at which the entry was
-  // appended. This is the reverse of log_time_now().
+  // Find out when the entry was appended, by this leader's clock. This reverses the calculation in
+  // log_time_now().
   const uint64_t since_election = newest.log_time - leading_->log_time_base;
   const Time appended_at =
       leading_->log_time_anchor + Duration(static_cast<int64_t>(since_election));
   return now_ - appended_at < config_.lease / 2;
 }
 
-// Returns how much longer this leader or an earlier one may hold a lease. A lease lets a leader
-// answer reads without asking a quorum, so it would not notice what a new leader commits. The
-// result is therefore sent to the followers. If one of them becomes the leader, it commits nothing
-// until this time has passed.
+// Returns how much longer this leader or an earlier one may answer reads without asking a quorum.
+// The leader sends this duration to its followers. If one of them is elected, it waits this long
+// before it commits, so that those reads cannot miss a commit.
 Duration Raft::longest_lease() const {
   return leases_end_at_ > now_ ? std::max(config_.lease, leases_end_at_ - now_) : config_.lease;
 }
@@ -345,12 +341,11 @@ LogIndex Raft::read_index_for(NodeId from, Term its_term) const {
   return members().has_quorum({config_.id, from}) ? commit_index_ : LogIndex(0);
 }
 
-// Handles what all answers of followers have in common. Returns the leader's record of the follower
-// `from`, or null if the answer must be ignored.
+// Does the first checks on every answer from a follower. Returns the follower's Progress, or null
+// if the answer must be ignored.
 //
 // Any answer from the current term, even a refusal, proves that the follower still accepts this
-// leader. So the function records it as contact with the follower, and as a confirmation for the
-// reads that are waiting.
+// leader. The function records this in the follower's Progress.
 Raft::Progress* Raft::find_contact(NodeId from, Term reply_term, uint64_t round, Time sent_at) {
   if (reply_term > term() && !is_in_reach(from, reply_term)) return nullptr;
   if (reply_term > term()) {
@@ -403,9 +398,9 @@ bool Raft::is_possible(const AppendReply& reply) const {
   return reply.match_index <= last && reply.conflict_index <= last && reply.prev_log_index <= last;
 }
 
-// Returns true if `reply` answers a message that the leader sent before it learned that the
-// follower has lost entries. Such a reply must be ignored, however late it arrives, because it may
-// acknowledge entries that the follower no longer has.
+// Returns true if `reply` must be ignored because it may acknowledge entries that the follower has
+// since lost. The leader ignores all answers to messages that it sent before it learned of the
+// loss.
 bool Raft::is_from_before_loss(Progress& progress, const AppendReply& reply) {
   if (reply.sent_at >= progress.loss_known_at) return false;
   note(NoteKind::reply_before_damage, progress.id);
@@ -445,12 +440,12 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
   progress.next_index = std::min(held, log_.last_index()) + 1;
 }
 
-// Sets repair_index for each follower with a damaged log. This is the index up to which the
-// follower must copy the leader's log to complete its repair.
+// Decides up to which index each follower with a damaged log must copy the leader's log
+// (repair_index).
 //
-// An outdated leader could choose too low an index. So the index is set only after a quorum has
-// confirmed that this node still leads. If the follower has also forgotten its vote, all other
-// voters must confirm it (see round_confirmed_by_all_except()).
+// An outdated leader could choose too low an index, so a quorum must first confirm that this node
+// still leads. If the follower has also forgotten its vote, all other voters must confirm it (see
+// round_confirmed_by_all_except()).
 void Raft::confirm_repairs() {
   for (Progress& progress : leading_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
@@ -490,9 +485,8 @@ void Raft::on_append_success(Progress& progress, const AppendReply& reply) {
 }
 
 void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
-  // The leader is sending a snapshot to this follower. Until the snapshot is installed, the
-  // follower refuses heartbeats, because its log does not reach the beginning of the leader's log.
-  // The leader already knows this, so it ignores the refusal.
+  // Ignore refusals while the follower is receiving a snapshot. They tell the leader nothing new:
+  // the follower lacks entries, so it refuses every heartbeat until it has installed the snapshot.
   if (progress.state == Progress::State::kSnapshot) return;
   const bool lost = forget_acknowledged(progress, reply);
   const bool probe = progress.state == Progress::State::kProbe;
@@ -505,9 +499,8 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
     return;
   }
   LogIndex agree = log_.last_index_not_above(reply.conflict_index, reply.conflict_term);
-  // The search for a matching entry stops at base_index(), because the leader has deleted
-  // everything before it. If the two logs differ even there, only a snapshot can help the follower.
-  // Setting `agree` below base_index() makes replicate_to() send the snapshot.
+  // If the two logs differ even at base_index(), the follower needs entries that the leader has
+  // already deleted. Move `agree` below base_index(), which makes replicate_to() send the snapshot.
   if (agree == log_.base_index() && log_.term_at(agree) > reply.conflict_term) agree = agree - 1;
   progress.state = Progress::State::kProbe;
   progress.probe_outstanding = false;
@@ -550,9 +543,8 @@ void Raft::on_snapshot_reply(NodeId from, const SnapshotReply& reply) {
   if (progress == nullptr) return;
   confirm_reads();
   if (progress->state != Progress::State::kSnapshot || reply.id != progress->sending) return;
-  // Ignore a second answer to the same piece of the snapshot, which arrives if the piece was resent
-  // or duplicated. Otherwise, the leader would send the next piece twice and get two answers again,
-  // and so on for all remaining pieces.
+  // Ignore a second answer to the same piece of the snapshot. Otherwise, each of the two answers
+  // would make the leader send the next piece, and all remaining pieces would be sent twice.
   const uint64_t next_piece = std::min(reply.next_piece, reply.id.piece_count - 1);
   const bool answers_newest = reply.sent_at == progress->piece_sent_at;
   if (next_piece <= progress->next_piece && !answers_newest) return;
@@ -607,9 +599,9 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
     return;
   }
   if (progress.state == Progress::State::kProbe) {
-    // The leader is still searching for the last entry on which both logs agree, so it sends only
-    // one append with entries and waits for the answer. Until the answer arrives, it repeats the
-    // append with every heartbeat, but without the entries, because the follower may be down.
+    // The leader is still searching for the last entry on which both logs agree. It sends one
+    // append and waits for the answer. Meanwhile, its heartbeats repeat the append without the
+    // entries, which would be wasted if the follower is down.
     if (!progress.probe_outstanding || heartbeat_due) {
       send_append(progress, progress.next_index - 1, !progress.probe_outstanding);
       progress.probe_outstanding = true;
@@ -631,22 +623,20 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   if (!heartbeat_due) return;
   // Send a heartbeat. It has no entries, so the follower can answer without waiting for its disk.
   //
-  // The heartbeat also detects lost entries: its prev_log_index names the last entry sent, and a
-  // follower that lacks this entry refuses the heartbeat. But entries that were sent a moment ago
-  // may still be on their way, and the heartbeat could overtake them. To avoid a false alarm in
-  // that case, name the last acknowledged entry instead.
+  // Normally, prev_log_index names the last entry sent, so that the follower refuses the heartbeat
+  // if that entry was lost. But the heartbeat could overtake entries that were sent only a moment
+  // ago. In that case, name the last acknowledged entry instead.
   const bool fresh =
       !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
   const LogIndex known = fresh ? progress.match_index : progress.next_index - 1;
   send_append(progress, std::max(known, log_.base_index()), /*with_entries=*/false);
 }
 
-// Returns true if the leader should wait a little before it sends new entries to this follower. It
-// waits only if the last commit did not need this follower. The follower then gets the entries in
-// larger batches, which saves disk syncs (see RaftConfig::deferral).
+// Returns true if the leader should wait a little before it sends new entries to this follower. A
+// follower that is not needed for a quorum gets its entries in larger batches, which saves disk
+// syncs (see RaftConfig::deferral).
 //
-// The leader does not wait if a heartbeat is due, because the follower may need the entries to
-// answer a read. Nor does it wait during a transfer of leadership.
+// The wait ends early if a heartbeat is due or leadership is being handed over.
 bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
   if (!progress.deferred || progress.state != Progress::State::kPipeline ||
       progress.next_index > log_.last_index()) {
@@ -657,9 +647,9 @@ bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
   return now_ < progress.entries_due_at && !heartbeat_due && transfer_to() == kNoNode;
 }
 
-// Sends the next piece of the snapshot, unless the follower has not answered the previous piece
-// yet. Because only one piece is under way at a time, a snapshot does not delay other messages. A
-// piece that is not answered within election_timeout_min is sent again.
+// Sends the next piece of the snapshot, once the follower has answered the previous piece. Sending
+// one piece at a time keeps the snapshot from delaying other messages. A piece is sent again if it
+// gets no answer within election_timeout_min.
 void Raft::send_snapshot_piece(Progress& progress) {
   if (progress.sending != *snapshot_) {
     progress.sending = *snapshot_;
@@ -682,9 +672,9 @@ void Raft::send_snapshot_piece(Progress& progress) {
   out_->snapshot_sends.push_back({progress.id, std::move(request)});
 }
 
-// Returns true if full disks prevent the group from committing new entries. That is, at least one
-// disk is full, and the reachable voters that still have free space are too few for a quorum. The
-// leader knows which disks are full because the followers report this in every answer.
+// Returns true if full disks prevent the group from committing new entries. This is the case if
+// some disk is full, and too few reachable voters with free space are left for a quorum. Followers
+// report a full disk in their answers.
 bool Raft::lacks_room() const {
   if (!is_leader()) return false;
   const auto is_full = [](const Progress& each) { return each.full; };
@@ -730,9 +720,9 @@ void Raft::send_append(Progress& progress, LogIndex prev, bool with_entries) {
   send(progress.id, std::move(request));
 }
 
-// Advances the commit index to the newest entry that a quorum holds durably, but only if this entry
+// Advances the commit index to the newest entry that a quorum has on disk, provided that this entry
 // is from the leader's own term (thesis §3.6.2). Entries from older terms are committed only
-// indirectly, when a later entry from the current term is committed.
+// together with a later entry from this term.
 void Raft::maybe_commit() {
   const LogIndex reached = quorum_value(
       durable_index_, LogIndex(0), [](const Progress& progress) { return progress.match_index; });
@@ -750,18 +740,17 @@ void Raft::maybe_commit() {
   choose_deferred();
 }
 
-// Decides which followers get new entries at once, and which get them a little later to save disk
-// syncs. The latter are marked as `deferred`.
+// Chooses the followers that get new entries at once. The leader chooses only as many as it needs
+// for a quorum, which is normally one in a group of three. The others are marked as `deferred`:
+// they get the entries a little later, which saves disk syncs.
 //
-// Only as many followers as a quorum needs get entries at once: in a group of three, normally one.
-// The leader keeps choosing the same followers as long as they keep up. If one of them becomes slow
-// or fails, a deferred follower takes its place.
+// A chosen follower stays chosen until it becomes slow or fails.
 void Raft::choose_deferred() {
   if (config_.deferral == Duration(0)) return;
-  // How many followers must get new entries at once. Normally, this is a quorum minus one, because
-  // the leader itself is part of the quorum. If the leader's own disk is lagging, the followers
-  // must form the quorum without it. While the voters are changing, a commit needs two quorums, so
-  // all followers get the entries at once.
+  // How many followers must get new entries at once:
+  // - normally a quorum minus one, because the leader is part of the quorum;
+  // - a whole quorum, if the leader's own disk is lagging;
+  // - all followers while the voters are changing, because a commit then needs two quorums.
   size_t wanted = members().is_changing()
                       ? leading_->followers.size()
                       : members().voter_count() / 2 + 1 - (durable_index_ >= commit_index_ ? 1 : 0);
@@ -837,8 +826,8 @@ void Raft::fail_reads() {
   for (const Leadership::PendingRead& read : reads) out_->reads_refused.push_back(read.context);
 }
 
-// The leader checks that it still leads by sending numbered rounds of heartbeats (see
-// Leadership::read_round). Returns the number of the newest round that a quorum has answered.
+// Returns the number of the newest round of heartbeats that a quorum has answered. The leader uses
+// these rounds to check that it still leads (see Leadership::read_round).
 uint64_t Raft::round_confirmed() const {
   return quorum_value<uint64_t>(leading_->read_round, 0, [](const Progress& progress) {
     return progress.round_acknowledged;
@@ -870,9 +859,8 @@ Time Raft::quorum_contact_at() const {
                       [](const Progress& progress) { return progress.contact_at; });
 }
 
-// Makes the leader step down if a quorum has not answered it for election_timeout_min, so that its
-// clients look for another leader (thesis §6.2). The time is measured from when the leader sent the
-// answered messages, not from when the answers arrived.
+// Makes the leader step down if it has had no contact with a quorum for election_timeout_min
+// (thesis §6.2). Its clients then look for another leader.
 void Raft::check_quorum_contact() {
   if (now_ - quorum_contact_at() < config_.election_timeout_min) return;
   note(NoteKind::stepped_down_no_quorum, kNoNode, term().value());

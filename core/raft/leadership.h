@@ -1,6 +1,6 @@
-// Leadership: everything that a node remembers only while it leads. Raft creates this object when
-// the node becomes the leader, and destroys it when the node loses its leadership. So no leader can
-// find any data from an earlier leadership.
+// Leadership holds everything that a node remembers only while it leads. Raft creates this object
+// when the node is elected, and destroys it when the node steps down. So no data can be left over
+// from an earlier term as the leader.
 #pragma once
 
 #include <cstdint>
@@ -41,22 +41,21 @@ struct Leadership {
     std::deque<LogIndex> inflight;
     // Used only in the state kPipeline: when the leader sent the newest append that had entries.
     Time appended_at;
-    // The time at which match_index last increased. A follower's refusal may say that entries are
-    // missing which the follower has already acknowledged. If the refused append was sent after
-    // this time, the follower has really lost these entries. Otherwise, the refusal may just be an
-    // old message that arrived late.
+    // When match_index last increased. The leader needs this time if the follower says that it
+    // lacks entries which it has already acknowledged. If it says so about an append that was sent
+    // after this time, it has really lost the entries. Otherwise, its answer may just have been
+    // delayed.
     Time matched_at;
-    // Used only in the state kPipeline: the time at which this state began. If the follower refuses
-    // an append that was sent before this time, the leader ignores the refusal. It is out of date,
-    // because the leader has since found where the two logs match.
+    // Used only in the state kPipeline: when this state began. The leader ignores refusals of
+    // appends that it sent before this time, because it has since found where the two logs match.
     Time pipeline_since;
-    // True if the leader holds back new entries for this follower briefly, to send more of them at
-    // once. This saves the follower disk syncs. The leader does this only if it did not need this
-    // follower for the last commit.
+    // True if the leader briefly holds back new entries from this follower and then sends them
+    // together, so that the follower syncs its disk less often. The leader does this for followers
+    // that it did not need for the last commit.
     bool deferred = false;
-    // When the leader must send the new entries that it is holding back from this follower, or
-    // kNever if it is holding back none. Entries are held back for a few milliseconds at most, and
-    // only while `deferred` is true.
+    // The leader may briefly hold back new entries from this follower, to send more of them at once
+    // (see `deferred`). This is the time at which it must send them. kNever: no entries are being
+    // held back.
     Time entries_due_at = kNever;
     // Used only in the state kSnapshot: the snapshot that the leader is sending to this follower.
     SnapshotId sending;
@@ -65,9 +64,8 @@ struct Leadership {
     // Used only in the state kSnapshot: when the leader sent the piece that the follower has not
     // answered yet. kNever: the follower has answered all pieces that were sent.
     Time piece_sent_at = kNever;
-    // The highest read_round that this follower has sent back. Before the leader answers reads, it
-    // sends a new read_round number to its followers. Each follower that sends the number back
-    // confirms that it still accepts this leader.
+    // The number of the newest round of heartbeats that this follower has answered. Before the
+    // leader answers reads, it uses such a round to check that it still leads (see read_round).
     uint64_t round_acknowledged = 0;
     // When the leader sent the newest message that the follower has answered, by the leader's
     // clock. It is not the time at which the answer arrived.
@@ -79,24 +77,22 @@ struct Leadership {
     // The priority of the follower, according to its newest answer. If it is higher than the
     // leader's own priority, the leader hands leadership over.
     uint64_t priority = 0;
-    // 0 if the follower's log is undamaged. Otherwise the log is being repaired, and this is the
-    // number that the follower has chosen to identify the repair. Until the repair is complete, the
-    // follower does not count towards any quorum.
+    // The id that the follower has chosen for the repair of its damaged log, or 0 if its log is
+    // undamaged. During a repair, the follower does not count towards any quorum.
     uint64_t repair = 0;
     // True if the follower's log is damaged, and the follower has also forgotten its term and its
     // vote.
     bool votes_lost = false;
-    // When the leader last learned that the follower has lost entries. The leader ignores answers
-    // to messages that it sent before this time, because these answers may acknowledge the lost
-    // entries.
+    // When the leader last learned that the follower has lost entries. Answers to earlier messages
+    // may acknowledge the lost entries, so the leader ignores them.
     Time loss_known_at = Time::min();
-    // Used only while the follower's log is damaged. The leader must check that it still leads
-    // before it tells the follower how much of the log to restore. It does so with a round of
-    // heartbeats, as for a read, and this is the number of that round (see read_round).
+    // Used only while the follower's log is damaged. The leader tells the follower how much of the
+    // log to restore only after a round of heartbeats has confirmed that it still leads. This is
+    // the number of that round (see read_round).
     uint64_t repair_round = 0;
-    // The index up to which the follower must restore its damaged log. The follower is not told
-    // yet, because the index could be too low if this node is no longer the leader. Once enough
-    // voters have confirmed that it still leads, the index is copied to repair_index and sent.
+    // The index up to which the follower must restore its damaged log. An outdated leader could
+    // choose too low an index. So the leader first checks that it still leads, and only then copies
+    // this value to repair_index and sends it.
     LogIndex repair_asked;
     // The repair of the follower's damaged log is complete when the follower durably holds the log
     // up to this index. 0: not known yet.
@@ -107,8 +103,8 @@ struct Leadership {
     uint64_t context;
     // The state machine must apply the log up to this index before the read is answered.
     LogIndex index;
-    // The read must wait until a quorum has answered the round of heartbeats with this number,
-    // which proves that this node still leads (see read_round).
+    // The number of the round of heartbeats that a quorum must answer before this read may proceed
+    // (see read_round).
     uint64_t round;
   };
 
@@ -121,8 +117,8 @@ struct Leadership {
   }
   Progress* find(NodeId id) { return const_cast<Progress*>(std::as_const(*this).find(id)); }
 
-  // Begins a new round of heartbeats, with which the leader checks that it still leads, and returns
-  // the number of the round (see read_round). All calls within one Raft step share the same round.
+  // Begins a new round of heartbeats and returns its number. The leader uses such a round to check
+  // that it still leads (see read_round). All calls within one Raft step return the same number.
   uint64_t begin_read_round() {
     if (!read_round_new) ++read_round;
     read_round_new = true;
@@ -135,15 +131,14 @@ struct Leadership {
   // The index of the no-op entry that this leader appended at the beginning of its term. Until this
   // entry is committed, the leader does not know which older entries are committed.
   LogIndex term_start_index;
-  // The leader commits nothing before this time, because an earlier leader may still hold a lease.
-  // With a lease, that leader answers reads without asking other nodes, so its answers would miss
-  // the new commits. Time::min() means that there is no need to wait.
+  // The leader commits nothing before this time. Until then, an earlier leader may still answer
+  // reads on its own (see RaftConfig::lease), and its answers would miss the new commits.
+  // Time::min(): there is no need to wait.
   Time commits_from = Time::min();
 
-  // Before a leader answers reads, it checks that it still leads: it sends a round of heartbeats,
-  // and waits until a quorum has answered (thesis §6.4). This is the number of the newest round.
-  // Every append carries the number, and followers return it, so the leader knows which round they
-  // are answering.
+  // The number of the newest round of heartbeats. Before a leader answers reads, it begins a new
+  // round to check that it still leads (thesis §6.4). Followers copy the number into their answers,
+  // so the leader can tell when a quorum has answered this round.
   uint64_t read_round = 0;
   // True if read_round was increased in this Raft step. The leader must then send a heartbeat to
   // every follower at once, so that they can confirm that it still leads.
@@ -157,15 +152,15 @@ struct Leadership {
   Time transfer_until;
   // True: the leader has asked transfer_to to start an election.
   bool transfer_sent = false;
-  // True once the leader has asked a follower to take over. That follower will not wait for this
-  // leader's lease to end, so the leader must ask a quorum for every read from now on. The flag
-  // stays set even if the transfer fails, because the request may still reach the follower later.
+  // True once the leader has asked a follower to take over. The leader must then stop using its
+  // lease for reads, because the follower will not wait for the lease to end. This holds even if
+  // the transfer is cancelled, because the request may still reach the follower.
   bool lease_given_up = false;
 
-  // The leader uses these two values to compute the timestamp of each new entry. Timestamps
-  // continue from the previous leader's, so they do not depend on whose clock is ahead.
-  // log_time_base is the timestamp of the last entry at this node's election, and log_time_anchor
-  // is what its clock showed then. An entry written 5 seconds later gets log_time_base + 5 seconds.
+  // The leader computes the timestamps of new entries from these two values. log_time_base is the
+  // timestamp of the last log entry when this node was elected. log_time_anchor is the time of the
+  // election on this node's clock. For example, an entry that is appended 5 seconds after the
+  // election gets the timestamp log_time_base + 5 seconds.
   LogTime log_time_base;
   Time log_time_anchor;
 };

@@ -55,8 +55,8 @@ class Log {
     const Entry& entry = at(index);
     return {entry.index, entry.term, entry.log_time};
   }
-  // Returns true if the log contains the entry `mark`, or if `mark` is the base, which is the last
-  // entry that compaction has removed.
+  // Returns true if the log contains the entry `mark`. The last entry that compaction has removed
+  // (the base) also counts as contained.
   bool holds(const EntryMark& mark) const {
     return mark.index >= base_.index && mark.index <= last_index() &&
            term_at(mark.index) == mark.term;
@@ -104,12 +104,11 @@ class Log {
     base_ = base;
   }
 
-  // Returns the highest index up to `limit` whose entry has a term of at most `term`. The search
-  // does not go below base_index().
+  // Searches backwards from the index `limit` for an entry whose term is at most `term`, and
+  // returns its index. The search stops at base_index().
   //
-  // The leader and its followers use this to find the last entry at which their logs could still
-  // agree. They can then skip a whole term in each round trip, instead of a single entry (thesis
-  // §3.5).
+  // The leader and a follower use this to find where their logs agree. It lets them skip a whole
+  // term of conflicting entries in one round trip (thesis §3.5).
   LogIndex last_index_not_above(LogIndex limit, Term term) const {
     LogIndex high = limit < last_index() ? limit : last_index();
     // Terms never decrease within a log, so a binary search is possible. A linear search would be

@@ -45,27 +45,26 @@ class MemberLists {
   // The list from the node's own log.
   const MemberList& own() const { return own_; }
   void set_own(MemberList list);
-  // Stores the list of members that the node `from` has reported, and forgets that node's previous
-  // report. Reports from nodes that are not members are ignored, so that strangers cannot fill the
-  // memory. Only this node's own log and data directory decide who is a member here.
+  // Stores the list of members that the node `from` has reported, in place of its previous report.
+  // If `from` is not a member itself, the report is ignored, so that strangers cannot fill the
+  // memory.
   //
-  // To store the list from this node's own data directory, pass kNoNode as `from`. That list can be
-  // newer than the one in the log, if the log was lost.
+  // Pass kNoNode as `from` to store the list from this node's own data directory. If the log was
+  // lost, that list may be the newest one that this node has.
   void add_report(NodeId from, MemberList list);
 
-  // Returns what the known lists of members say about the node `id`. The match from this node's own
-  // list comes first, followed by those from any newer lists that other nodes have reported. The
-  // pointers are valid until a list changes.
+  // Looks up the node `id` in this node's own list of members, and then in all newer lists that
+  // other nodes have reported. Returns the matches in that order. The pointers are valid until a
+  // list changes.
   std::vector<const Member*> find(NodeId id) const;
-  // Returns true if a list of members contains the node `id` with the data directory
-  // `directory_id`. The function looks in this node's own list, and in every newer list that
-  // another node has reported.
+  // Returns true if the node `id` with the data directory `directory_id` is a member, according to
+  // this node's own list or to a newer list that another node has reported.
   bool contains(NodeId id, uint64_t directory_id) const;
-  // Returns true if the node with the data directory `directory_id` is the member `id` in this
-  // node's own list of members. Comparing node ids is not enough, because a node that replaces a
-  // lost node has the same id, but a new data directory (see core/raft/replaced.h). `was_added`
-  // must be true if the node joined the group later, and false if it is one of the original
-  // members.
+  // Returns true if this node's own list of members contains the node `id` with the data directory
+  // `directory_id`. The directory matters because a node that replaces a lost node has the same id
+  // (see core/raft/replaced.h).
+  //
+  // Set `was_added` if the node `id` joined after the group was founded.
   bool is_listed(NodeId id, uint64_t directory_id, bool was_added) const;
 
  private:

@@ -26,12 +26,11 @@ struct Member {
   // False: this member is a learner. It receives the log, but does not vote, and does not count
   // towards a quorum.
   bool votes = true;
-  // The id of the member's data directory (see Identity::directory_id). The other nodes refuse a
-  // node that has the right node id but a different directory, because such a node has lost its log
-  // and forgotten its vote.
+  // The id of the member's data directory (see Identity::directory_id). If the member comes back
+  // with a different directory, it has lost its log and its vote, so the other nodes refuse it.
   //
-  // This is 0 for the founding members of the group. The other nodes store the directory id of a
-  // founding member when they first connect to it.
+  // For the founding members of the group, this field is 0. The other nodes learn their directory
+  // ids when they first connect to them.
   uint64_t directory_id = 0;
   // The address of the member, as HOST:PORT. If it is empty, every node finds the address in its
   // own options. Raft does not use the address.
@@ -99,13 +98,13 @@ class Members {
   // the result into the log entry that completes the change.
   Members without_previous() const { return Members(members_); }
 
-  // Returns true if a single log entry may change the group's members from `before` to the members
-  // in this object. An entry that makes any other change cannot come from an honest leader.
+  // Returns true if one log entry may change the members from `before` to this list. An honest
+  // leader makes no other changes.
   bool can_follow(const Members& before) const;
 
-  // Returns the largest value that a quorum of the voters has reached. For example, if get(id)
-  // returns the index up to which the voter `id` holds the log durably, then the result is the
-  // index up to which a quorum holds the log durably.
+  // Returns the largest value that a quorum of the voters has reached. get(id) returns the value of
+  // one voter, such as its last durable log index. For example, if three voters have the values 9,
+  // 7 and 4, the result is 7.
   // REQUIRES: there is at least one voter.
   template <class Value, class Get>
   Value quorum_value(Get get) const {

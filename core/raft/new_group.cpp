@@ -5,20 +5,18 @@
 namespace tally {
 namespace {
 
-// The term of the new group is this much higher than the last term that the node has seen. The lost
-// nodes may have elected leaders in later terms that this node does not know about. If the new
-// group used one of these terms again, two different entries could have the same index and the same
-// term. Raft would take them for the same entry.
+// The new group skips this many terms, because the lost nodes may have reached later terms than
+// this node has seen. If the new group reused such a term, two different entries could have the
+// same index and term, and Raft could not tell them apart.
 constexpr uint64_t kSkippedTerms = 1000;
 
 }  // namespace
 
 // Creates the log entries that make `self` the only member of the group.
 //
-// The entries must look like an ordinary change of the members, because nodes that join later
-// accept nothing else. So one entry begins the change, and a second one ends it (see
-// core/raft/members.h). If an earlier change is still unfinished, an additional entry ends that
-// change first.
+// Nodes that join later accept only an ordinary change of the members. So the function creates the
+// usual two entries: one begins the change, and one ends it (see core/raft/members.h). If an
+// earlier change is unfinished, an extra entry ends it first.
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,
                         const Member& self) {
   NewGroup group{.hard_state = {term + kSkippedTerms, self.id}, .entries = {}};

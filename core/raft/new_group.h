@@ -17,9 +17,9 @@ struct NewGroup {
   std::vector<Entry> entries;
 };
 
-// Returns what must be written to the log of a node so that it becomes the only member of its
-// group. `term` and `last` are the term of the node and the last entry of its log. `members` are
-// the members of the old group according to this log. `self` describes the node.
+// Returns the data that the node `self` must write to its log to become the only member of its
+// group. The other arguments are the node's current term, its last log entry, and the members
+// according to its log.
 // REQUIRES: `members` contains this node and at least one other node.
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,
                         const Member& self);

@@ -10,14 +10,13 @@
 namespace tally {
 namespace {
 
-// Limits on how far one message can raise this node's term. Without them, a forged message could
-// set the term to the largest number, and no further election would be possible. The normal limit
-// is kTermStepMax. A larger jump, by up to kTermLeapMax, is allowed once per election timeout.
+// One message can normally raise this node's term by at most kTermStepMax. Once per election
+// timeout, a jump of up to kTermLeapMax is allowed. Without these limits, a forged message could
+// set the largest possible term, after which there could be no more elections.
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
 constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
-// A leader that has stepped down because of its slow disk reports the priority 0 for this many
-// election timeouts. Leaders choose their successors by priority, so they do not hand leadership
-// back to this node soon.
+// A leader that steps down because its disk is slow reports the priority 0 for this many election
+// timeouts. This keeps the next leader from handing leadership straight back to it.
 constexpr int kUnfitTimeouts = 60;
 
 }  // namespace
@@ -153,10 +152,9 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);
   }
-  // Process proposals only after on_time(). If this leader was paused for a long time, or its clock
-  // has jumped, on_time() makes it step down, and the proposals are refused. In the opposite order,
-  // the leader would give the new entries a time far in the future, and sessions would expire too
-  // early.
+  // Handle proposals after on_time(), so that a leader whose clock has jumped forward steps down
+  // first. Otherwise, it would give the new entries timestamps far in the future, and sessions
+  // would expire too early.
   for (Input& input : inputs) {
     if (auto* propose = std::get_if<Propose>(&input)) on_propose(*propose);
   }
@@ -190,8 +188,8 @@ void Raft::on_received(Received& received) {
   }
 }
 
-// Called when the storage has made the data of all write requests up to the number `persist_number`
-// durable (see Output::persist).
+// Called when all write requests up to the number `persist_number` are on disk (see
+// Output::persist).
 void Raft::on_synced(uint64_t persist_number) {
   while (!persisting_.empty() && persisting_.front().number <= persist_number) {
     durable_index_ = persisting_.front().last_index;
@@ -215,8 +213,7 @@ void Raft::on_snapshot_saved(const SnapshotSaved& saved) {
             saved.base <= std::max(durable_index_, log_.base_index()),
         "a snapshot up to {}, committed is {}, durable {}", id.last.index.value(),
         commit_index_.value(), durable_index_.value());
-  // If this node has installed a newer snapshot from a leader while it was taking its own snapshot,
-  // its own snapshot is no longer needed.
+  // Ignore this snapshot if a newer one has arrived from the leader in the meantime.
   if (snapshot_ && snapshot_->last.index >= id.last.index) return;
   snapshot_ = id;
   if (saved.base > log_.base_index()) log_.compact(saved.base);
@@ -353,27 +350,26 @@ void Raft::learn_members(const Entry& entry) {
   members_at_.push_back({entry.index, *std::move(members)});
 }
 
-// Must be called when the log entries after `last` have been removed. If any of them changed the
-// members of the group, this node goes back to the members that it had before these changes (thesis
-// §4.1).
+// Undoes the changes of the members that the log entries after `last` had made (thesis §4.1). Call
+// this when these entries have been removed from the log.
 // REQUIRES: `last` is not below the commit index.
 void Raft::forget_members_after(LogIndex last) {
   while (members_at_.back().index > last) members_at_.pop_back();
 }
 
-// Records that some leader may hold a lease for the duration `lease` from now. If this node becomes
-// the leader, it commits nothing until that lease has ended, because the old leader may still be
-// answering reads from its own state.
+// Records that a leader may keep answering reads on its own until the duration `lease` has passed.
+// If this node becomes the leader, it commits nothing until then, because those reads would miss
+// the new commits.
 //
-// No real lease is longer than one election timeout. `lease` is cut to this length, because it
-// comes from a message that may be forged.
+// The value comes from a message that may be forged, so it is limited to one election timeout. No
+// real lease is longer.
 void Raft::expect_lease(Duration lease) {
   if (lease <= Duration(0)) return;
   leases_end_at_ = std::max(leases_end_at_, now_ + std::min(lease, config_.election_timeout_min));
 }
 
-// Returns true if an entry with this index and this term contradicts the log, because an entry of
-// another term is already committed at `index`.
+// Returns true if the entry at `index` is already committed on this node, and has a term other than
+// `term`.
 bool Raft::contradicts_committed(LogIndex index, Term term) const {
   return index >= log_.base_index() && index <= commit_index_ && log_.term_at(index) != term;
 }
@@ -389,8 +385,8 @@ void Raft::become_follower(Term term, NodeId leader) {
     leading_.reset();
     reset_election_deadline();
   }
-  // A node that has lost the record of its votes may already have voted in the new term. To prevent
-  // a second vote, it stores kForgottenVote as its vote in that term.
+  // A node that has forgotten its votes may already have voted in the new term. It stores
+  // kForgottenVote as its vote, so that it cannot vote a second time.
   if (term > hard_state_.term) set_hard_state(term, votes_lost() ? kForgottenVote : kNoNode);
   role_ = Role::kFollower;
   leader_ = leader;

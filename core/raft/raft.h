@@ -60,23 +60,21 @@ namespace tally {
 // The options of one Raft node.
 struct RaftConfig {
   NodeId id;
-  // The voters with which the group began. This list is used until the log or the snapshot contains
-  // other members. It is empty if this node did not belong to the group at the beginning. Such a
-  // node has no vote until the group has added it.
+  // The voters with which the group was founded. The node uses this list until its log or snapshot
+  // contains a newer one. For a node that joins the group later, the list is empty.
   std::vector<NodeId> voters;
-  // The id of this node's data directory (see Member::directory_id). A node that replaces a lost
-  // node has the same node id, but a new directory id. So before this node starts an election, it
-  // checks that a list of members names it with both ids. 0: the directory id is not known, and
-  // only the node id is compared.
+  // The id of this node's data directory (see Member::directory_id), or 0 if it is not known. It
+  // distinguishes this node from a lost node that had the same node id. This node must not start an
+  // election on the basis of an old list of members that names the lost node.
   uint64_t directory_id = 0;
   // Each election timeout is a random time from election_timeout_min to twice that. A node with a
   // full disk waits 2 * election_timeout_min longer, so that nodes with free disk space are elected
   // first.
   Duration election_timeout_min = std::chrono::milliseconds(1000);
   Duration heartbeat_interval = std::chrono::milliseconds(100);
-  // If true, heartbeats are due whenever the clock shows a multiple of heartbeat_interval. All
-  // groups that one process leads then send their heartbeats at the same moment, so that they can
-  // travel together.
+  // If true, the leader sends heartbeats whenever the clock reaches a multiple of
+  // heartbeat_interval. A process that leads several groups can then send the heartbeats of all
+  // groups together.
   bool aligns_heartbeats = false;
   // The seed from which the election timeouts are computed.
   uint64_t seed = 0;
@@ -90,9 +88,9 @@ struct RaftConfig {
   // The leader sends at most this many append messages to a follower before it waits for an answer.
   uint64_t inflight_append_count_max = 16;
   // How long the leader may hold back new entries from followers that it does not need for a
-  // quorum. With three nodes, for example, one follower gets each entry at once. The other one gets
-  // many entries together, and so syncs its disk less often. The drawback is that one commit takes
-  // this much longer if the first follower fails or becomes slow.
+  // quorum. These followers then get many entries together, and sync their disks less often. The
+  // drawback is that a commit can be delayed by this time if another follower fails or becomes
+  // slow.
   //
   // 0: no delay. Must not be above heartbeat_interval.
   Duration deferral = Duration(0);
@@ -133,17 +131,15 @@ struct Propose {
   uint64_t context;
   Bytes data;
 };
-// Asks this leader for a read index. A linearizable read may be answered as soon as the state
-// machine has applied the log up to this index (thesis §6.4). The result comes in
-// Output::reads_ready or Output::reads_refused, with the same `context`. Several reads can share
-// one request.
+// Asks this leader how much of the log must be applied before a linearizable read can be answered
+// (the read index, thesis §6.4). The result comes in Output::reads_ready or Output::reads_refused,
+// with the same `context`. Several reads can share one request.
 struct ReadRequest {
   uint64_t context;
 };
-// Tells a follower that the leader has committed the log entry with this index and this term. The
-// news comes from the leader's answer to a ReadIndexRequest. It lets the follower apply the entry
-// and answer its waiting reads at once, instead of waiting for the next append message to bring the
-// commit index.
+// Tells a follower that the leader has committed the entry with this index and term. The follower
+// learns this from the leader's answer to a ReadIndexRequest. It can then apply the entry and
+// answer its reads at once, without waiting for the next append.
 struct Committed {
   LogIndex index;
   Term term;
@@ -164,8 +160,8 @@ struct SnapshotSaved {
 // the snapshot, and is ready to replace the content of the state machine with it.
 struct SnapshotInstalled {
   SnapshotId id;
-  // The members of the group according to the snapshot. The list is empty if no log entry that the
-  // snapshot covers has changed the members.
+  // The members of the group according to the snapshot. Empty if the members had never changed when
+  // the snapshot was taken.
   Members members = {};
 };
 // Reports that the disk has become full (`full` is true), or that it has room for new entries again
@@ -174,12 +170,14 @@ struct StorageFull {
   bool full;
 };
 // Asks this leader to hand leadership over to the follower `to` (thesis §3.10). If `to` is kNoNode,
-// the leader chooses a follower itself (see best_successor() in leader.cpp). The leader refuses
-// proposals until the follower has taken over. If this takes longer than election_timeout_min, the
-// leader gives up, and accepts proposals again.
+// the leader chooses a follower itself.
+//
+// During the transfer, the leader refuses proposals. It cancels the transfer after
+// election_timeout_min.
+//
 // The request is ignored in these cases:
 // - This node does not lead.
-// - The log of `to` is damaged, or `to` has no vote.
+// - The log of `to` is damaged, or `to` is not a voter.
 // - Another transfer is already under way.
 struct Transfer {
   NodeId to;
@@ -211,9 +209,8 @@ using Input = std::variant<Received, Propose, ReadRequest, Committed, Synced, Sn
 struct Output {
   // Messages that the caller must send at once.
   std::vector<Envelope> send_now;
-  // Messages that reveal this node's new term or vote, and so must not be sent before these are on
-  // disk. The caller holds the messages back until it has completed all write requests up to number
-  // `persist_number`.
+  // Messages that reveal this node's new term or vote. The caller must not send them until the term
+  // and the vote are on disk, which is when the write request `persist_number` is complete.
   std::vector<Envelope> send_after;
 
   // What the caller must make durable after this step. The hard state (term and vote) must be
@@ -235,9 +232,8 @@ struct Output {
     // Combines this request with a later one, so that the storage needs only one write for both.
     void merge(const Persist& later);
   } persist;
-  // The number of Raft's newest request to make data durable. The request is `persist`, or that of
-  // an earlier step if `persist` is empty. When the data is durable, the caller passes this number
-  // back in the input Synced.
+  // The number of Raft's newest write request. Each step whose `persist` is not empty increases it.
+  // When the data is durable, the caller passes this number back in the input Synced.
   uint64_t persist_number = 0;
 
   // A proposal that is now in the log of this leader. It is not committed yet.
@@ -252,8 +248,8 @@ struct Output {
   // leadership over.
   std::vector<uint64_t> refused;
 
-  // A read that the caller may answer, because this node is sure that it was still the leader after
-  // the read had arrived. Either a quorum has confirmed this, or the node has a lease.
+  // A read that the caller may answer. This node has made sure that it still led after the read
+  // arrived, either by asking a quorum or by means of its lease.
   struct ReadReady {
     uint64_t context;
     // The caller answers the read as soon as the state machine has applied the log up to this
@@ -369,9 +365,9 @@ class Raft {
   std::vector<Member> reachable_members() const;
   // Returns the index of the newest log entry that has changed the members. 0: there is none.
   LogIndex members_index() const { return members_at_.back().index; }
-  // Returns true if this node knows the members of its group, either because it was there when the
-  // group began, or from a committed log entry. Returns false if the node still waits to be added
-  // to a group.
+  // Returns true if this node knows the members of its group, and false if it is still waiting to
+  // be added. A founding member knows them from the start. Other nodes learn them from a committed
+  // log entry.
   bool has_joined() const { return !members_at_.front().members.list().empty(); }
   // Returns true while a change of the members is under way. The change ends when its last log
   // entry is committed.
@@ -397,24 +393,22 @@ class Raft {
   // Returns true while this node's damaged log is being repaired, and the node has also forgotten
   // its term and its vote.
   bool votes_lost() const { return is_repairing() && hard_state_.voted_for == kForgottenVote; }
-  // Returns the log index at which the repair of this node's damaged log is complete: the node must
-  // have the leader's entries up to this index on its disk. Returns 0 if the log is not damaged, or
-  // if no leader has sent the index yet.
+  // Returns the index up to which this node must store the leader's log to complete the repair of
+  // its own damaged log. Returns 0 if the log is not damaged, or if no leader has sent the index
+  // yet.
   LogIndex repair_index() const { return is_repairing() ? repair_index_ : LogIndex(0); }
   // Returns true if this node leads, but the disks of so many voters are full that no quorum can
   // store new entries. A command that is proposed now would have to wait for room on a disk. Reads
   // and no-op entries need no room, so they still work.
   bool lacks_room() const;
-  // Returns the read index for the follower `from`: the follower may answer a read once it has
-  // applied the log up to this index. `its_term` is the follower's term at the time when it asked.
+  // Returns the index up to which the follower `from` must apply the log before it answers a read.
+  // `its_term` is the term in the follower's request.
   //
-  // Returns 0 if the index is not available at once, for example because this leader and the
-  // follower do not form a quorum. The caller must then use a ReadRequest, which asks a quorum to
-  // confirm the leader.
+  // Returns 0 if the leader cannot name the index without asking other nodes. The caller must then
+  // use a ReadRequest instead.
   LogIndex read_index_for(NodeId from, Term its_term) const;
-  // Returns the index up to which enough followers have stored the log durably to form a quorum
-  // together with this leader. Unlike the commit index, this index does not wait for the leader's
-  // own disk.
+  // Returns the highest index that a quorum would hold durably if the leader's own disk had already
+  // synced its whole log.
   // REQUIRES: is_leader()
   LogIndex replicated_index() const;
   // What this leader knows about one of its followers, for status reports.
@@ -429,8 +423,8 @@ class Raft {
     // The follower durably holds this leader's log up to this index. 0: the leader does not know
     // yet.
     LogIndex match_index;
-    // The sending time of the newest message that this follower has answered, measured by the
-    // leader's clock.
+    // When the leader sent the newest message that this follower has answered, by the leader's
+    // clock.
     Time contact_at;
     // True if the follower seems to be down: it has not answered for an election timeout, or its
     // process has ended.
@@ -572,10 +566,11 @@ class Raft {
   uint64_t round_confirmed_by_all_except(const Progress& progress) const;
   Time quorum_contact_at() const;
   LogTime log_time_now() const;
-  // Returns the largest value, for example a log index, that a quorum of the voters has reached
-  // (see Members::quorum_value()). `own` is the leader's value, and get(progress) returns a
-  // follower's value. A follower with a damaged log must not help to form a quorum, so `least` is
-  // used as its value.
+  // Returns the largest value that a quorum has reached. For example, if three voters have the log
+  // indexes 9, 7 and 4, the result is 7.
+  //
+  // `own` is the leader's value, and get(progress) returns a follower's value. A follower with a
+  // damaged log gets the value `least`, so that it cannot help to form a quorum.
   template <class Value, class Get>
   Value quorum_value(Value own, Value least, Get get) const;
 
@@ -590,9 +585,8 @@ class Raft {
   // The highest index that this node knows to be committed. It never decreases.
   LogIndex commit_index_;
   std::optional<SnapshotId> snapshot_;
-  // The versions of the list of members, oldest first. The first element is the newest committed
-  // version, and always exists. Each further element comes from a log entry that is not committed
-  // yet. This node uses the last element.
+  // The newest committed list of members, followed by any lists that are not committed yet, in log
+  // order. The vector is never empty. This node uses the last list.
   std::vector<MembersAt> members_at_;
   Role role_ = Role::kFollower;
   // The leader of the current term. kNoNode: this node does not know it.
@@ -601,16 +595,15 @@ class Raft {
   // leader_ is kNoNode.
   Time leader_heard_at_;
   Time election_deadline_;
-  // Until this time, the node ignores messages whose term is far higher than its own. It allows
-  // only one large jump of its term per election timeout, so that forged messages cannot quickly
-  // use up all term numbers (see is_in_reach()).
+  // The earliest time at which a message may again raise this node's term by a large amount. Only
+  // one such jump is allowed per election timeout, so that forged messages cannot quickly use up
+  // all term numbers (see is_in_reach()).
   Time next_leap_at_ = Time::min();
   // How many election timeouts this node has chosen in the current term. This number is an input of
   // the random function, so that each timeout gets a different length.
   uint64_t election_attempt_ = 0;
-  // How many more times this node uses a very short election timeout. It does so after it has
-  // learned that the leader's process has ended, so that a new leader is elected quickly. Normally
-  // 0.
+  // How many of the next election timeouts are very short. Normally 0. The node uses short timeouts
+  // when it learns that the leader's process has ended, so that a new leader is elected quickly.
   int quick_attempts_ = 0;
   // True: the storage has no room for new entries (see StorageFull).
   bool full_ = false;
@@ -619,9 +612,9 @@ class Raft {
   // This keeps the new leader from handing leadership straight back to it.
   Time unfit_until_ = Time::min();
 
-  // Collects what must be made durable because of the current step. finish_step() passes it to the
-  // caller in Output::persist. It begins with `hard_state` set, so that the first step writes the
-  // recovered term and vote to the disk again (the constructor explains why).
+  // What the current step needs to have written to disk. finish_step() passes it to the caller in
+  // Output::persist. Initially `hard_state` is set, so that the first step writes the recovered
+  // term and vote again and they are certain to be durable.
   Output::Persist persist_owed_{.hard_state = true};
   // The number of the newest persist request (see Output::persist).
   uint64_t persist_number_ = 0;
@@ -642,29 +635,27 @@ class Raft {
   LogIndex repair_index_;
 
   // If this node becomes the leader, it must not commit anything before this time. Until then, an
-  // earlier leader may still hold a lease, which lets it answer reads without asking a quorum (see
-  // RaftConfig::lease). Its answers would miss the new commits. Time::min(): this node knows of no
-  // lease.
+  // earlier leader may still answer reads on its own (see RaftConfig::lease), and its answers would
+  // miss the new commits. Time::min(): there is no need to wait.
   Time leases_end_at_ = Time::min();
 
   // ---- State of a follower
 
-  // Up to this index, the log is known to equal the log of the current term's leader. 0: not known.
+  // This node's log is known to match the current leader's log up to this index. 0: not known.
   LogIndex verified_index_;
   // True: an append has arrived that must be acknowledged as soon as its entries are durable.
   bool acknowledge_owed_ = false;
-  // The fields `round` and `sent_at` of the newest append that still needs an acknowledgement. The
-  // acknowledgement repeats them, so that the leader knows how recently this node has heard from
-  // it. Used only if acknowledge_owed_ is true.
+  // The `round` and `sent_at` of the newest append that is not acknowledged yet. The
+  // acknowledgement will repeat both, so that the leader knows which message it answers. Used only
+  // if acknowledge_owed_ is true.
   uint64_t owed_round_ = 0;
   Time owed_sent_at_;
   // The last leader that has sent entries or a snapshot that contradict committed entries. This
   // node does not accept it as a leader until the time distrusted_until_.
   NodeId distrusted_;
   Time distrusted_until_ = Time::min();
-  // Copied from the newest snapshot piece that the leader has sent: the number of the leader's
-  // latest check that it still leads, and the time of sending. This node sends both back when it
-  // has installed the snapshot. They tell the leader how recently this node still followed it.
+  // The `round` and `sent_at` of the newest snapshot piece from the leader. This node repeats both
+  // when it acknowledges the installed snapshot, so that the leader knows which message it answers.
   uint64_t snapshot_round_ = 0;
   Time snapshot_sent_at_;
 
@@ -677,8 +668,8 @@ class Raft {
   // What this node needs to remember only as the leader. Empty while it does not lead.
   std::optional<Leadership> leading_;
   // A leader pauses between its attempts to hand leadership over to a follower with a higher
-  // priority (see maybe_yield()). These fields hold the end and the length of the latest pause.
-  // They keep their values when this node loses its leadership.
+  // priority (see maybe_yield()). yields_from_ is when the latest pause ends, and yield_pause_ is
+  // its length. Both keep their values when this node steps down.
   Time yields_from_;
   Duration yield_pause_{};
 };

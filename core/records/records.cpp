@@ -17,24 +17,23 @@ namespace {
 
 // When the reply to a query has this many bytes, no more records are added to it.
 constexpr size_t kReplyBytes = size_t{32} << 10;
-// kCostMax limits the work for one request, in units of cost. Examining a record costs kRecordCost,
-// plus a little for its labels. So a request can examine about 8,000 records with few labels, which
-// takes a few milliseconds.
+// The limit on the work for one request. Each step has a cost: examining a record, for example,
+// costs kRecordCost plus a little for its labels. The limit is reached after about 8,000 records,
+// or a few milliseconds.
 //
-// These numbers decide which commands are refused. So they must be the same on all nodes, and a new
-// release cannot simply change them.
+// These numbers decide which commands are refused, so all nodes must agree on them. A new release
+// cannot simply change them.
 constexpr uint64_t kCostMax = uint64_t{2} << 20;
 constexpr uint64_t kRecordCost = 200;
-// A selector such as "env=prod,tier=web" consists of requirements, here two. Checking a record
-// against one requirement costs at least this much (see kCostMax). Without this cost, a selector
-// with hundreds of requirements could keep a node busy for too long.
+// The minimum cost of checking a record against one requirement of a selector, such as "env=prod".
+// Because of this cost, a selector with hundreds of requirements reaches kCostMax early, and cannot
+// keep a node busy for long.
 constexpr uint64_t kRequirementCost = 20;
-// The cost of adding one label to a record, or of removing one (see kCostMax). Each such change
-// updates the index, which takes a few microseconds. A command that reaches kCostMax in this way
-// can take 100 ms.
+// The cost of adding or removing one label of a record, which requires an update of the index. A
+// command may spend at most kCostMax. If it spends all of that on labels, it can take 100 ms.
 constexpr uint64_t kChangedLabelCost = 100;
-// The maximum number of label values that one request may look at in the index. For a selector such
-// as "cpu>4", every value of the label "cpu" must be tested, and there may be very many.
+// A request tests at most this many label values in the index. Without the limit, a selector such
+// as "cpu>4" would test every value of the label "cpu", however many there are.
 constexpr size_t kSearchedValuesMax = 2000;
 
 std::string key_of(std::string_view table, std::string_view id) {
@@ -59,8 +58,8 @@ std::string changed_labels(std::string_view labels, const RecordRequest& request
   if (request.verb == RecordRequest::Verb::kMerge) {
     for_each_label(labels, [&](std::string_view label) {
       const size_t equals = label.find('=');
-      // Keep the record's old label. If the command sets or removes a label with this key, `all`
-      // already contains the key, and emplace() does nothing.
+      // Keep the record's old label, unless the command sets or removes it. In that case, the label
+      // is already in `all`, so emplace() does nothing.
       all.emplace(label.substr(1, equals - 1), label.substr(equals + 1));
     });
   }
@@ -173,8 +172,8 @@ std::string Records::plan(const RecordRequest& request, std::vector<Change>& cha
   return {};
 }
 
-// Changes a record, and everything that depends on it: the index, the hash and the snapshot. The
-// record gets the version `version`.
+// Applies `change` to its record, and gives the record the version `version`. Also updates the
+// index and the hash. If a snapshot is being taken, first saves the old record for it.
 void Records::store(Change&& change, uint64_t version) {
   const std::string table(table_in(change.key));
   auto found = records_.find(change.key);
@@ -293,10 +292,11 @@ Records::Found Records::find(const RecordRequest& request) const {
   return found;
 }
 
-// Uses the index to narrow down the records that a request must examine. For example, for "env in
-// (prod, qa)", returns two subsets: the records with env=prod, and those with env=qa. If the
-// selector has several requirements, uses the one with the fewest records. Returns nullopt if the
-// index does not help, for example because the selector only excludes labels.
+// Uses the index to narrow down the records that a request must examine. For "env in (prod, qa)",
+// it returns two subsets: the records with env=prod, and those with env=qa. If the selector has
+// several requirements, it uses the one that matches the fewest records.
+//
+// Returns nullopt if the index does not help, as for "env!=prod".
 std::optional<std::vector<const Records::Subset*>> Records::find_in_index(
     const RecordRequest& request) const {
   std::optional<std::vector<const Subset*>> best;

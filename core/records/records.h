@@ -50,8 +50,8 @@ class Records final : public StateMachine {
   // The records that a request selects.
   struct Found {
     std::vector<Subset::value_type> records;
-    // Empty if `records` is complete. If a limit has stopped the search early, this is the key of
-    // the record at which it stopped. A later request can continue after this record.
+    // If the search has stopped early because it reached a limit, this is the key of the record
+    // after which the next request should continue. Empty if the search is complete.
     std::string_view last;
   };
   // A change of one record. `labels` are its new labels, and nullopt means that the record is

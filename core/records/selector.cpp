@@ -72,7 +72,7 @@ std::string_view take_word(std::string_view& text) {
   return word;
 }
 
-// Reads a list of values such as "(prod, qa)". The values may be empty.
+// Reads a list of values such as "(prod, qa)". An empty string is a valid value, as in "(prod,)".
 std::string parse_values(std::string_view& text, std::vector<std::string>& values) {
   if (!take("(", text)) return "write the values after 'in' and 'notin' in parentheses";
   const size_t end = text.find(')');
@@ -93,8 +93,8 @@ std::string parse_values(std::string_view& text, std::vector<std::string>& value
     ++last_comma_count;
     list.remove_prefix(comma + 1);
   }
-  // Refuse an even number of commas at the end of the list, because Kubernetes does so: it accepts
-  // "(a,)" and "(a,,,)", but not "(a,,)".
+  // Copy an oddity of Kubernetes, which refuses a list that ends with an even number of commas. It
+  // accepts "(a,)" and "(a,,,)", but not "(a,,)".
   if (last_comma_count > 0 && last_comma_count % 2 == 0) return "there are too many ',' before ')'";
   std::sort(values.begin(), values.end());
   values.erase(std::unique(values.begin(), values.end()), values.end());

@@ -28,8 +28,8 @@ namespace tally {
 
 class Keys {
  public:
-  // Sets the log time, which is the time that the leader has written into the current log entry.
-  // Removes the keys that need not be remembered any longer (see Key::forgotten_at).
+  // Advances the time to `now`, the timestamp of the current log entry. Removes the keys that have
+  // been kept long enough (see Key::forgotten_at).
   // REQUIRES: log time does not go back.
   void set_time(LogTime now);
 
@@ -45,10 +45,10 @@ class Keys {
   // REQUIRES: request.kind == kExecuteOnce.
   void execute(const LogCommand& request, LogIndex index, StateMachine& machine, Answer& answer);
 
-  // Returns true if the table has room for the key of `request`, or already contains this key.
+  // Returns true if the table already contains the key of `request`, or has room for it.
   //
-  // To keep one client from filling the table, each IP address gets at most half of the remaining
-  // room. For example, with room for 1,000 keys, the first address can store at most 500, the
+  // One client must not be able to fill the table. So each IP address may take at most half of the
+  // room that the others have left. In a table for 1,000 keys, the first address can take 500, the
   // second 250, and so on.
   bool has_room_for(const LogCommand& request) const;
 
@@ -57,30 +57,27 @@ class Keys {
   // hash.
   uint64_t hash() const { return hash_sum_; }
 
-  // begin_snapshot() saves the idempotency keys in a snapshot, with one item for each key. load()
-  // restores one such item. Both work like the functions of the same names in StateMachine
-  // (core/state_machine.h).
+  // These functions save the idempotency keys in a snapshot and load them again. Each key is one
+  // item of the snapshot. See the functions of the same names in core/state_machine.h.
   std::unique_ptr<SnapshotSource> begin_snapshot();
   bool load(std::string_view item);
 
  private:
   struct Key {
-    // When this idempotency key expires, measured by the times in the log entries. Afterwards, a
-    // command with the same key is no longer recognised as a repetition, and is executed again.
+    // The log time at which this idempotency key expires. A command that arrives later with the
+    // same key is treated as a new command, and is executed.
     LogTime expires_at;
-    // When this key is removed from the table, measured by the times in the log entries. A key
-    // stays in the table for a while after it has expired, so that a client that asks about its
-    // command can be told "expired". Once the key is gone, the answer is "never applied", which may
-    // be wrong.
+    // The log time at which this key is removed from the table. This is a while after the key has
+    // expired. Until then, a client that asks about its command is told "expired". Afterwards, it
+    // is told "never applied", even if the command was applied.
     LogTime forgotten_at;
     // The IP address of the client that first used this idempotency key.
     Origin origin;
     Remembered remembered;
   };
-  // Says which quota an idempotency key is charged to. Each client address has two quotas. The
-  // first is for the keys of its commands. The second (`is_question`) is for questions such as "was
-  // my command executed?", which store a key if the command has never arrived. With two quotas, a
-  // client that has sent too many commands can still ask about their results.
+  // Identifies a quota of idempotency keys. Each client address has two quotas: one for commands,
+  // and one for the question "was my command executed?", which may also need to store a key. So a
+  // client that has used up its quota for commands can still ask about their results.
   struct Share {
     Origin origin;
     bool is_question = false;
@@ -102,14 +99,11 @@ class Keys {
 
   LogTime now_;
   Capture::Map keys_;
-  // The number of stored idempotency keys for each client address, used to enforce the limit per
-  // address. Keys of commands and keys of requests for a result are counted separately (see Share).
-  // Addresses without keys are not in the map. Neither is the special address 0, which has no
-  // limit.
+  // How many idempotency keys are stored under each quota (see Share). Quotas with no keys are left
+  // out. Keys from the special address 0 are not counted, because this address has no quota.
   std::map<Share, uint64_t> share_counts_;
-  // A min-heap of the times at which keys must be removed from the table. If an expired key is
-  // reused for a new command, the heap contains both the old and the new time. The old time is then
-  // ignored.
+  // A min-heap of the times at which keys must be removed from the table. If a new command reuses
+  // an expired key, the key gets a new time. Its old time stays in the heap, but is ignored.
   std::vector<Deadline> deadlines_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all keys
   // Lets a snapshot read the keys as they were when it began. Before you change a key, call

@@ -33,10 +33,9 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
     command.origin = once->origin;
     command.origin_key_count_max = limits.origin_key_count_max;
     if (once->command.empty()) {
-      // With an empty command, the client only asks what became of an earlier command with this
-      // idempotency key. The nodes normally have the key already. They store a new key only if the
-      // earlier command was never executed. This is rare, so a twentieth of the usual number of
-      // keys per client address is enough.
+      // An empty command is a question: "was my command with this key executed?" A question stores
+      // a key only if the answer is no, which is rare. So each client address gets only a twentieth
+      // as many keys for questions as for commands.
       command.origin_key_count_max = limits.origin_key_count_max / 20 + 1;
     } else {
       command.key_count_max = usable_keys(limits.key_count_max);

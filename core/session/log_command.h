@@ -1,10 +1,9 @@
-// LogCommand: a client's command as it is stored in the log. The data of a log entry of type
-// kCommand consists of one or more LogCommands, one after the other. core/README.md describes the
-// bytes.
+// LogCommand: a client's command as it is stored in the log. A log entry of type kCommand contains
+// one or more LogCommands. core/README.md describes their bytes.
 //
-// Most LogCommands contain a command for the state machine (core/state_machine.h). They also
-// contain a sequence number in a session, or a key. With these, the command is executed only once,
-// even if the client sends it several times.
+// Most LogCommands wrap a command for the state machine (core/state_machine.h), and add either a
+// sequence number or an idempotency key. This lets the nodes recognise a command that the client
+// has sent twice, and execute it only once.
 #pragma once
 
 #include <cstdint>
@@ -41,9 +40,8 @@ struct LogCommand {
   };
   Kind kind = Kind::kExecute;
 
-  // Used only by kOpenSession. The session ends when it has not been used for longer than this, in
-  // nanoseconds. This is measured with the times that the leader writes into the log entries (log
-  // time).
+  // Used only by kOpenSession: the session ends if it is not used for this many nanoseconds. Time
+  // is measured by the timestamps of the log entries.
   uint64_t timeout_ns = 0;
   // Used only by kOpenSession. If this many sessions are open already, the command is refused.
   uint64_t session_count_max = 0;
@@ -61,8 +59,8 @@ struct LogCommand {
   // Used only by kExecuteOnce: the idempotency key, by which the nodes recognise repetitions of the
   // request.
   Bits128 key = {};
-  // Used only by kExecuteOnce: how long the key is remembered, in nanoseconds. This is measured
-  // with the times that the leader writes into the log entries (log time).
+  // Used only by kExecuteOnce: the nodes remember the idempotency key for this many nanoseconds.
+  // Time is measured by the timestamps of the log entries.
   uint64_t key_lifetime_ns = 0;
   // Used only by kExecuteOnce: the nodes store at most this many idempotency keys at the same time.
   uint64_t key_count_max = 0;
@@ -73,8 +71,8 @@ struct LogCommand {
   // address (see also Keys::has_room_for()).
   uint64_t origin_key_count_max = 0;
 
-  // Used only by kExecute and kExecuteOnce: the command for the state machine. An empty command
-  // executes nothing. A client sends it to ask whether an earlier attempt of its request was
+  // Used only by kExecute and kExecuteOnce: the command for the state machine. If it is empty,
+  // nothing is executed. The client then only wants to know whether its earlier request was
   // executed.
   std::string_view command = {};
 };

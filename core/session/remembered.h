@@ -18,9 +18,9 @@
 namespace tally {
 
 struct Remembered {
-  // The XXH3 hash of the command. It shows whether a later request is a real repetition, or a
-  // different command that wrongly reuses the sequence number or idempotency key. Only a real
-  // repetition gets the stored answer.
+  // The XXH3 hash of the command. A repeated request gets the stored answer only if its command has
+  // the same hash. This catches a client that wrongly reuses a sequence number or an idempotency
+  // key for a different command.
   uint64_t command_hash = 0;
   Answer answer;
 
@@ -34,12 +34,11 @@ struct Remembered {
   // executed any more, and the client can rely on the answer.
   void execute(LogTime now, std::string_view command, LogIndex index, StateMachine& machine);
 
-  // Answers a repeated request: copies the stored answer to `out`, and sets `duplicate`. `command`
-  // is empty if the client only asks for the result.
+  // Answers a repeated request: copies the stored answer to `out`, and marks it as a duplicate.
   //
-  // If the client has sent a different command this time, `out` is kRejected with the reason
-  // kOtherCommand instead. The commands are not compared if the stored answer is kNeverApplied,
-  // because the first request then contained no command.
+  // `command` must be the same as the first time, or empty if the client only asks for the result.
+  // Any other command is rejected with the reason kOtherCommand. If the stored answer is
+  // kNeverApplied, there is no first command to compare with, so every request gets that answer.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

@@ -79,8 +79,8 @@ class ReplicatedState {
   LogIndex applied_index_;
   LogTime log_time_;
   uint64_t history_hash_ = 0;
-  // The buffer for the answers that apply() returns. It never shrinks, so that its memory can be
-  // reused. So elements after the answers of the last call are left over from earlier calls.
+  // The buffer for the answers that apply() returns. To reuse its memory, it never shrinks, so its
+  // end may contain stale answers from earlier calls.
   std::vector<Answer> answers_;
 };
 

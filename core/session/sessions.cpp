@@ -11,9 +11,9 @@
 namespace tally {
 namespace {
 
-// The heap of deadlines is rebuilt when it has more than 2 * (number of open sessions) +
-// kDeadlinesSlack items. Rebuilding drops the deadlines of closed sessions. They are not removed
-// one by one, because each removal would have to search the whole heap.
+// When a session is closed, its deadline stays in the heap, because finding it there would be slow.
+// To get rid of such deadlines, the heap is rebuilt when its size exceeds twice the number of open
+// sessions plus this constant.
 constexpr size_t kDeadlinesSlack = 64;
 
 // The first input of each hash in this file. It makes sure that a session and an answer get

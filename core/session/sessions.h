@@ -24,16 +24,17 @@
 
 namespace tally {
 
-// Limits how many requests of a session can be unanswered at the same time. For example, if a
-// client's oldest unanswered request has the sequence number 10, the numbers 10 to 73 are accepted,
-// and higher ones are rejected. So a session never stores more answers than this. The value must be
-// a power of two. It is not an option, because it must be the same on all nodes.
+// Limits how far a client can run ahead of its oldest unanswered request. If that request has the
+// number 10, for example, the session accepts only the 64 numbers from 10 to 73. So a session never
+// has to store more than 64 answers.
+//
+// The value must be a power of two, and the same on all nodes.
 inline constexpr uint64_t kSessionWindow = 64;
 
 class Sessions {
  public:
-  // Sets the log time, which is the time that the leader has written into the current log entry.
-  // Ends the sessions that have not been used for longer than their timeout.
+  // Advances the time to `now`, the timestamp of the current log entry. Ends the sessions that have
+  // timed out.
   // REQUIRES: log time does not go back.
   void set_time(LogTime now);
 
@@ -68,9 +69,8 @@ class Sessions {
   // the hash.
   uint64_t hash() const { return hash_sum_; }
 
-  // begin_snapshot() saves the sessions in a snapshot, with one item for each session. load()
-  // restores one such item. Both work like the functions of the same names in StateMachine
-  // (core/state_machine.h).
+  // These functions save the sessions in a snapshot and load them again. Each session is one item
+  // of the snapshot. See the functions of the same names in core/state_machine.h.
   std::unique_ptr<SnapshotSource> begin_snapshot();
   bool load(std::string_view item);
 
@@ -88,11 +88,11 @@ class Sessions {
     // The client has received the answers to all sequence numbers below this number, so the session
     // no longer stores them. The number never decreases.
     uint64_t first_outstanding = 1;
-    // How long the session may be unused before it ends. This is measured in log time, which is the
-    // time that the leader writes into each log entry.
+    // The session ends if it is not used for this long. Time is measured by the timestamps of the
+    // log entries.
     uint64_t timeout_ns = 0;
-    // The session ends when the nodes apply a log entry with a later time than this. The value is
-    // the time at which the session was last used, plus its timeout.
+    // When the session expires: the time of its last use plus its timeout. The first log entry with
+    // a later timestamp ends the session.
     LogTime expires_at;
     // The stored answers. The answer to sequence number N is in answers[N % answers.size()]. The
     // size is 0 or a power of two, and grows up to kSessionWindow.
@@ -104,9 +104,8 @@ class Sessions {
   };
   using Capture = MapCapture<uint64_t, Session>;
   class Source;
-  // A reminder to check at the time `at` whether `session` has expired. The time is compared with
-  // the times in the log entries. If the session has been used in the meantime, the check is
-  // postponed.
+  // A reminder to check whether `session` has expired, once the log time has passed `at`. If the
+  // session has been used in the meantime, the reminder is moved to a later time.
   struct Deadline {
     LogTime at;
     uint64_t session = 0;
@@ -128,12 +127,10 @@ class Sessions {
   LogTime now_;
   // All open sessions, by number.
   Capture::Map sessions_;
-  // A min-heap with one deadline for each open session. When a deadline comes, the session is
-  // checked for expiry. To save time, using a session does not update the heap. Instead, the check
-  // notices that the session was used, and inserts a later deadline.
-  //
-  // The deadline of a closed session stays in the heap until it is due. If too many such deadlines
-  // collect, the heap is rebuilt without them.
+  // A min-heap that says when to check each session for expiry. To save time, the heap is not
+  // updated when a session is used or closed. Instead, an outdated deadline is corrected when it
+  // comes due: it is moved to a later time if the session was used, and dropped if the session was
+  // closed.
   std::vector<Deadline> deadlines_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all sessions
   // Lets a snapshot read the sessions as they were when it began. Before you change a session, call

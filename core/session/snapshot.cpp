@@ -11,17 +11,16 @@ namespace {
 
 constexpr uint64_t kStateFormat = 4;
 
-// A snapshot is a list of items. Each item contains one of these numbers, which says what the item
-// is. The items come in the order of the numbers. The numbers are stored on disk and sent to other
-// nodes, so they must never change.
+// The kinds of items in a snapshot, in the order in which they appear there. These numbers are
+// stored on disk and sent to other nodes, so they must never change.
 enum ItemKind : uint64_t { kStart = 1, kSession = 2, kKey = 3, kMachine = 4, kEnd = 5 };
 
-// SnapshotReader::fill() limits the duration of a call by the number of bytes that it reads. Even a
-// tiny item takes some time, so fill() treats every item as having at least this many bytes.
+// SnapshotReader::fill() measures its work in bytes, so that it can stop before it has run for too
+// long. Even a tiny item takes some time, so each item counts as at least this many bytes.
 constexpr size_t kItemWorkBytesMin = 16;
-// A snapshot piece is cut off after this many bytes, unless the caller has asked for larger pieces.
-// The rest goes into the next piece. This limit matters only for very long items, for example if a
-// state machine saves its whole state as one item.
+// The maximum size of a snapshot piece, unless the caller asks for larger pieces. A piece normally
+// ends between two items. But a very long item, such as the whole state of a state machine, is cut
+// at this limit and continues in the next piece.
 constexpr size_t kCutBytes = 64 << 10;
 // Each item of a snapshot begins with its length, which takes at most this many bytes.
 constexpr size_t kNumberBytesMax = 10;
@@ -49,9 +48,9 @@ bool SnapshotReader::fill(size_t work_bytes) {
   return true;
 }
 
-// Adds the next item to bytes_, and returns its size. Returns 0 if no item was added, because a
-// part of the snapshot has ended, or because the state machine needs more time to find its next
-// item.
+// Adds the next item to bytes_, and returns its size. Returns 0 if this call has found no item, for
+// example because it has reached the end of the sessions, or because the state machine needs more
+// time.
 size_t SnapshotReader::add_next_item() {
   item_.clear();
   ItemKind kind = kStart;

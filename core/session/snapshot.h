@@ -1,10 +1,9 @@
 // SnapshotReader turns the replicated state of a node into a snapshot, and SnapshotLoader turns a
 // snapshot back into a state. core/README.md describes the bytes.
 //
-// A snapshot is a list of items, such as sessions. It is divided into pieces, and only very long
-// items are split between pieces. Two nodes with the same state and the same piece size create
-// exactly the same pieces. So a follower can get the first pieces from one leader, and the rest
-// from the next leader.
+// A snapshot is a list of items, such as sessions, and is transferred in pieces. All nodes create
+// exactly the same pieces, given the same state and piece size. So if the leader changes during a
+// transfer, a follower can get the remaining pieces from the new leader.
 #pragma once
 
 #include <cstddef>
@@ -51,8 +50,8 @@ class SnapshotReader {
   std::unique_ptr<SnapshotSource> keys_;
   std::unique_ptr<SnapshotSource> machine_;
   std::string item_;  // the item that was read last; kept to reuse its memory
-  // The encoded items that were read from the state, one after the other. take_piece() has already
-  // returned the bytes before the offset taken_bytes_.
+  // The encoded items, from which take_piece() cuts the pieces. The first taken_bytes_ bytes have
+  // already been returned.
   std::string bytes_;
   size_t taken_bytes_ = 0;
 };

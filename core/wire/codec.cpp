@@ -51,9 +51,9 @@ struct Header {
   Endpoint to;
 };
 
-// Returns the checksum of a frame's header. It must cover the whole header except the checksum
-// field, which is in the middle. So the function hashes the bytes after that field, and uses the
-// eight bytes before it as the seed of the hash.
+// Returns the checksum of a frame's header. The checksum field itself is in the middle of the
+// header and must be left out. So the eight bytes before the field serve as the seed, and the bytes
+// after it are hashed.
 uint64_t header_checksum(const char* header) {
   return XXH3_64bits_withSeed(header + kRestChecksumAt, kFrameHeaderBytes - kRestChecksumAt,
                               get_little_endian<uint64_t>(header));

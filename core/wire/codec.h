@@ -25,9 +25,9 @@ namespace tally {
 inline constexpr uint16_t kWireVersion = 12;
 inline constexpr uint16_t kWireVersionMin = 11;
 
-// Returns the newest version of the message format that both ends of a connection know. `own` and
-// `other` are the newest versions of this program and of the other one. Old releases do not
-// announce their version: `other` is then 0, and the result is kWireVersionMin.
+// Returns the newest version of the message format that both ends of a connection know. `own` is
+// this program's newest version, and `other` is the peer's. `other` is 0 if the peer is too old to
+// announce its version, and the result is then kWireVersionMin.
 // REQUIRES: the two programs know a common version.
 constexpr uint16_t common_version(uint16_t own, uint32_t other) {
   if (other == 0) return kWireVersionMin;
@@ -38,8 +38,8 @@ constexpr uint16_t common_version(uint16_t own, uint32_t other) {
 // that follows the header.
 inline constexpr size_t kFrameHeaderBytes = 72;
 inline constexpr size_t kFrameBodyBytesMax = kReplyBytesMax + 4096;
-// After its body, a frame can contain the entries of an append, or one piece of a snapshot. This is
-// the largest size of that part, in bytes. A single log entry always fits.
+// The largest size, in bytes, of the log entries or the snapshot piece that can follow the body of
+// a frame. A single log entry always fits.
 inline constexpr size_t kFrameEntriesBytesMax = size_t{8} << 20;
 inline constexpr size_t kFrameBytesMax =
     kFrameHeaderBytes + kFrameBodyBytesMax + kFrameEntriesBytesMax;

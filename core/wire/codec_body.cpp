@@ -194,9 +194,8 @@ size_t append_body(const Struct& from, std::string& out) {
 }
 
 // These functions clear the fields that were added in version 12 of the format, so that a receiver
-// with version 11 accepts the message. This works because Protobuf does not encode a field whose
-// value is 0. The receiver simply does not get the new features. For example, it answers a query
-// with the newest value even if the client would accept a stale one.
+// with version 11 accepts the message. Clearing a field is enough, because protobuf leaves out
+// fields whose value is 0.
 void forget_new_fields(AppendReply& reply) { reply.priority = 0; }
 void forget_new_fields(ClientResponse& response) {
   response.term = Term(0);
@@ -231,9 +230,8 @@ size_t append_changed_body(const Struct& from, std::string& out, uint16_t versio
 constexpr std::string_view kUndecodable = "its body does not decode";
 constexpr std::string_view kUnknownField = "its body has a field that this version does not know";
 
-// Makes sure that `variant` holds a value of the type Struct, and returns this value. An existing
-// Struct is kept, so that its memory can be reused. A value of another type is replaced by an empty
-// Struct.
+// Returns the Struct in `variant`. If `variant` holds another type, an empty Struct replaces that
+// value first. An existing Struct is not cleared, so that its memory can be reused.
 template <class Struct, class Variant>
 Struct& hold(Variant& variant) {
   if (auto* held = std::get_if<Struct>(&variant)) return *held;

@@ -22,9 +22,9 @@ uint8_t wire_type(const Message& message);
 // of the body, which is at most kFrameBodyBytesMax.
 size_t encode_body(const Message& message, std::string& out, uint16_t version);
 
-// Sets the fields of `message` from `body`. Does not set the entries of an append or the data of a
-// snapshot's piece. Returns an empty text if `body` is valid, and otherwise a string literal that
-// says what is wrong.
+// Decodes `body` into `message`. Returns an empty string on success, and otherwise a string literal
+// that says what is wrong. Log entries and snapshot data are not part of the body, so they are not
+// set.
 std::string_view decode_body(uint8_t type, std::string_view body, Message& message);
 
 }  // namespace tally

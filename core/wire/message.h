@@ -48,26 +48,24 @@ struct AppendRequest {
   LogIndex prev_log_index;
   Term prev_log_term;
   LogIndex commit_index;
-  // Before a leader answers reads, it checks that it still leads by sending a round of heartbeats
-  // (thesis §6.4). This is the number of the newest round, and the follower copies it into its
-  // answer. Once a quorum has returned the number, the leader may answer the reads that arrived
-  // before this round began.
+  // The number of the leader's newest round of heartbeats. The follower copies it into its answer.
+  // When a quorum has returned the number, the leader knows that it still leads, and can answer the
+  // reads that were waiting for this round (thesis §6.4).
   uint64_t round = 0;
   // When the leader sent this message, by the leader's clock. The follower copies this time into
   // its answer, so that the leader knows how recently it had contact with the follower.
   Time sent_at;
-  // If the follower becomes the leader, it must not commit anything until this much time has passed
-  // since it received this message. Until then, the current leader or an earlier one may still
-  // answer reads without asking a quorum (see RaftConfig::lease), and would miss the new commits.
-  // 0: no leader uses a lease.
+  // How much longer the current leader or an earlier one may answer reads without asking a quorum
+  // (see RaftConfig::lease). If the receiver is elected, it must wait this long before it commits,
+  // so that those reads cannot miss a commit. 0: no leader uses a lease.
   Duration lease{};
   // If the follower has reported a damaged log, this is the id of the repair, copied from
   // AppendReply::repair. 0: the follower's log is complete.
   uint64_t repair = 0;
-  // Tells a follower with a damaged log when its repair is complete: as soon as it has durably
-  // stored the leader's log up to this index. That includes every entry that was committed when the
-  // follower reported the damage. The leader sends 0 until a quorum has confirmed that it still
-  // leads.
+  // For a follower with a damaged log: the repair is complete once the follower has stored the
+  // leader's log up to this index. The index covers everything that was committed when the follower
+  // reported the damage. 0: the leader is still checking that it leads, and cannot name the index
+  // yet.
   LogIndex repair_index;
   std::vector<Entry> entries;
 };
@@ -81,9 +79,9 @@ struct AppendReply {
   // If `success` is false: the highest index at which the follower's log may still match the
   // leader's log.
   LogIndex conflict_index;
-  // If `success` is false: the term of the follower's entry at conflict_index. While the leader
-  // searches for the last matching entry, this lets it go back by a whole term per round trip,
-  // instead of by one entry (thesis §3.5).
+  // If `success` is false: the term of the follower's entry at conflict_index. With this hint, the
+  // leader can skip a whole term of conflicting entries at once, instead of trying them one by one
+  // (thesis §3.5).
   Term conflict_term;
   // Copied from the AppendRequest. It tells the leader which append the follower has refused, so
   // that the leader can ignore the refusal of an old one.
@@ -94,25 +92,26 @@ struct AppendReply {
   Time sent_at;
   // True: the follower's disk is full, and it takes no entries at the moment.
   bool full = false;
-  // 0 if the follower's log is complete. Otherwise, the follower has lost entries that it may have
-  // acknowledged, and this is the id of the repair of its log. During a repair, the follower's
-  // answers only tell the leader which entry to send next. The leader must not use them to commit
-  // entries.
+  // If the follower's log is damaged, this is the id of its repair. Otherwise 0. A follower under
+  // repair has lost entries that it may have acknowledged, so the leader must not rely on its
+  // answers to commit entries.
   uint64_t repair = 0;
   // Used only if the follower's log is damaged (`repair` is not 0). True: the follower has also
   // forgotten its term and its vote.
   bool votes_lost = false;
-  // The follower's priority. A leader hands leadership over to a follower whose priority is higher
-  // than its own (see RaftConfig::priority). Older releases always report 0. A node that has
-  // stepped down because of its slow disk also reports 0 for a while, so that it is not made leader
-  // again.
+  // How much the follower is preferred as the leader. The leader hands leadership over to a
+  // follower with a higher priority than its own (see RaftConfig::priority).
+  //
+  // The value is 0 if the follower runs an older release, or has recently stepped down because its
+  // disk was slow.
   uint64_t priority = 0;
 };
 
-// A leader sends one piece of its snapshot (InstallSnapshot, thesis §5.2). It does so when a
-// follower needs entries that compaction has removed from the leader's log. The follower answers
-// with the number of the piece that it needs next. So an interrupted transfer continues where it
-// stopped. This works even under a new leader, if it has the same snapshot.
+// A leader sends one piece of its snapshot to a follower that needs entries which the leader has
+// already deleted (InstallSnapshot, thesis §5.2).
+//
+// The follower answers with the number of the piece that it needs next, so an interrupted transfer
+// can continue where it stopped. Even a new leader can continue it, if it has the same snapshot.
 struct SnapshotRequest {
   Term term;
   SnapshotId id;
@@ -180,12 +179,11 @@ enum class Reason : uint8_t {
   kExpired = 7,
   // No session can be opened, because there are too many already. Outcome: kRejected.
   kSessionsFull = 8,
-  // The request repeats an old sequence number. The client has already confirmed that it has
-  // received the answer for this number, so the nodes may have deleted that answer. Outcome:
-  // kRejected.
+  // The request repeats a sequence number whose answer the client has already confirmed. The nodes
+  // may have deleted that answer. Outcome: kRejected.
   kStaleSequence = 9,
-  // The session has run too far ahead of its oldest unanswered request. If that request has the
-  // sequence number n, new requests must stay below n + kSessionWindow. Outcome: kRejected.
+  // The request's sequence number is too high. If the oldest unanswered request of the session has
+  // the number n, new requests must stay below n + kSessionWindow. Outcome: kRejected.
   kWindow = 10,
   // The command or the query is not valid. ClientResponse::error_msg says what is wrong. Outcome:
   // kRejected.
@@ -220,9 +218,9 @@ inline constexpr Reason kReasonMax = Reason::kNoMajority;
 std::string_view to_string(Outcome outcome);
 std::string_view to_string(Reason reason);
 
-// Returns true if a forwarded write may have been executed although the leader has refused it for
-// this reason. This can happen because the network between nodes may deliver the write twice. The
-// leader may then execute one copy and refuse the other.
+// Returns true if a refusal for this reason leaves open whether a forwarded write was executed. The
+// network can deliver a forwarded write twice, and the leader may execute one copy and refuse the
+// other.
 constexpr bool refuses_one_copy(Reason reason) {
   return reason == Reason::kExpired || reason == Reason::kStaleSequence ||
          reason == Reason::kWindow || reason == Reason::kRecordsFull;
@@ -238,9 +236,9 @@ inline constexpr size_t kReplyBytesMax = 128 << 10;
 struct OpenSessionRequest {
   // The secret part of the session's id. Clients must draw it from the system's random source.
   Bits128 secret;
-  // True if a node opens the session for its own use, for example for its Redis port. Part of the
-  // limit NodeLimits::session_count_max is reserved for such sessions. A client cannot use this
-  // reserve, because the node that receives its request sets this field to false.
+  // True if a node opens the session for its own use, for example for its Redis port. Some sessions
+  // are reserved for this purpose (see NodeLimits::session_count_max). In requests from ordinary
+  // clients, the receiving node resets this field to false.
   bool for_node = false;
 };
 
@@ -253,18 +251,16 @@ struct ExecuteRequest {
   // The client has received the answers to all sequence numbers below this number, so the nodes no
   // longer need to store these answers.
   uint64_t first_outstanding = 0;
-  // The command for the state machine. Create it with Bytes::passing(), which is meant for
-  // short-lived data.
+  // The command for the state machine. It is needed only briefly, so create it with
+  // Bytes::passing().
   //
-  // An empty command asks for the result of the earlier request with the same sequence number. If
-  // the nodes have not executed that request, they answer with kNeverApplied, and will never
-  // execute it.
+  // Leave it empty to ask what became of the earlier request with the same sequence number. If that
+  // request was not executed, the nodes cancel it for good and answer with kNeverApplied.
   Bytes command;
 };
 
-// The longest lifetime that a client may request for an idempotency key. During the lifetime of a
-// key, the nodes execute a command with this key only once, however often it is sent (see
-// core/session/keys.h).
+// The longest time for which a client may ask the nodes to remember an idempotency key. As long as
+// they remember the key, they do not execute its command a second time (see core/session/keys.h).
 inline constexpr Duration kKeyLifetimeMax = std::chrono::hours(24 * 30);
 
 // The maximum size of a command with an idempotency key, in bytes. The limit is low to save memory:
@@ -275,7 +271,8 @@ inline constexpr size_t kOnceCommandBytesMax = 512;
 // Asks a node to execute a command of the state machine, unless a command with the same idempotency
 // key was executed before. The client needs no session for this request.
 struct ExecuteOnceRequest {
-  // A hash of the idempotency key that the client has chosen, for example of an order number.
+  // A hash of the idempotency key. The client chooses the key to identify its command, and might
+  // use an order number, for example.
   Bits128 key;
   // How long the nodes remember the key. Must be above 0, and at most kKeyLifetimeMax. This is
   // measured in log time, which is the time that the leader writes into each log entry.
@@ -283,16 +280,17 @@ struct ExecuteOnceRequest {
   // The command for the state machine, as in ExecuteRequest::command. An empty command executes
   // nothing, and only asks for the result of an earlier request with the same key.
   Bytes command;
-  // The client's IP address, which is used to limit the number of idempotency keys per address. The
-  // node that receives the request from the client fills in this field, and overwrites what the
-  // client has sent. 0: the limit does not apply.
+  // The client's IP address, so that the nodes can limit the number of idempotency keys per
+  // address. The client cannot choose this value: the first node that receives the request
+  // overwrites it. 0: no limit applies.
   Origin origin = {};
 };
 
-// A token lets a client make sure that it never reads an older state than it has already seen.
-// Every successful answer contains a token: the term and index of the last log entry that the
-// answer reflects (see ClientResponse::term). If the client sends the token with a later query, any
-// node answers from a state that includes this entry.
+// A token identifies a log entry by its term and index. With tokens, a client can avoid reading an
+// older state than it has already seen.
+//
+// Every successful answer names the last entry that it includes. If the client sends this token
+// with its next query, the next answer includes that entry too, whichever node gives it.
 struct Token {
   Term term;
   LogIndex index;
@@ -307,9 +305,9 @@ struct Token {
 // ClientResponse::age then says how old it may be.
 struct QueryRequest {
   std::string query;
-  // Asks for an answer that is at least as new as an earlier answer, whose token the client passes
-  // here. The token names a log entry. A node that has already applied this entry answers at once,
-  // without checking for newer entries. Index 0 means that there is no token.
+  // Asks for an answer that includes at least this log entry. The client takes the entry's term and
+  // index from an earlier answer. A node that has applied the entry answers at once, even if newer
+  // entries exist. Index 0: no such entry is given.
   Token at_least = {};
   // True: the client accepts an old answer if the node cannot confirm that its state is up to date.
   bool stale = false;
@@ -324,9 +322,9 @@ struct QueryRequest {
 // end, sends it to its own node. After the answer, the program must wait until the node has applied
 // the log up to the read index.
 struct ReadIndexRequest {
-  // The current term of the follower that sends this request. If it equals the leader's term, the
-  // request also confirms that the follower has not voted for a newer leader. A follower sends 0 if
-  // it cannot promise this, because its log is damaged or its term is not on disk yet.
+  // The follower's current term. With it, the follower promises that it has not voted in any later
+  // term. It sends 0 if it cannot promise this, because its log is damaged or its term is not on
+  // disk yet.
   Term term = {};
 };
 
@@ -341,11 +339,11 @@ struct CloseSessionRequest {
 struct ClientRequest {
   // A number that the sender chooses for this attempt. The answer contains the same number.
   uint64_t request_id = 0;
-  // Says what a node that is not the leader does with this request:
-  // - True: it forwards a command to the leader. It answers a read itself, after checking with the
-  //   leader that its state is up to date.
-  // - False: it refuses the request and names the leader, unless the request is a query that
-  //   accepts an older answer (see QueryRequest).
+  // Says what a follower does with this request:
+  // - True: it forwards a command to the leader. For a read, it checks with the leader that its
+  //   state is up to date, and then answers itself.
+  // - False: it refuses the request and names the leader. It may still answer a query that accepts
+  //   old data (see QueryRequest).
   bool forward = true;
   // True: another node has forwarded this request. It must not be forwarded a second time.
   bool forwarded = false;
@@ -378,17 +376,17 @@ struct ClientResponse {
   uint64_t request_id = 0;
   Outcome outcome = Outcome::kOk;
   Reason reason = Reason::kNone;
-  // The position in the log to which the answer belongs. For a write, this is the log entry in
-  // which the command was executed or refused. For a read, it is the last entry that the answer
-  // takes into account. 0: the request was refused before it reached the log.
+  // For a write: the index of the log entry that contains the command. For a read: the index of the
+  // last entry that the answer includes. 0: the request was refused before it reached the log.
   LogIndex index = {};
   // The term of the log entry at `index`, or 0 if the node has already removed this entry from its
   // log. A client can send `term` and `index` with a later query, so that it never sees an older
   // state (see Token).
   Term term = {};
   // Only for reads: how old the answer may be. For example, an age of 2 seconds means that the
-  // answer includes everything that was acknowledged up to 2 seconds before the node answered. 0:
-  // the read was linearizable. kAgeUnknown: the node does not know the age.
+  // answer may lack the writes of the last 2 seconds.
+  //
+  // The age is 0 for a linearizable read, and kAgeUnknown if the node does not know it.
   Duration age = {};
   // Only for linearizable reads: true if the leader had a lease, and did not ask a quorum whether
   // it still leads (see RaftConfig::lease).

@@ -89,8 +89,8 @@ enum class RecordStatus : uint8_t {
 RecordStatus read_record(std::string_view bytes, RecordView& record, size_t& consumed);
 
 // Converts `record` into `entry`, and copies its data. Returns false if the record is not a log
-// entry. An entry of a type that this release does not know is converted, too (see
-// ReplicatedState::entry_error()).
+// entry. Unknown types of entry are accepted here, and are checked later by
+// ReplicatedState::entry_error().
 bool to_entry(const RecordView& record, Entry& entry);
 
 }  // namespace tally

@@ -227,9 +227,9 @@ void RecordsServer::answer_query(const ClientResponse& response) {
     }
     return http_.answer(client, 200, kJson, record_reply_json(response.reply, response.index));
   }
-  // A query can demand a certain version of the records, and is rejected if they have changed since
-  // then. Report this as a conflict (409). A syntax error cannot be the cause, because the syntax
-  // was checked earlier.
+  // The query asked for a certain version of the records, and they have changed since. Report this
+  // as a conflict (409). This is the only reason for a rejection here, because the syntax was
+  // checked earlier.
   if (response.outcome == Outcome::kRejected) return refuse(client, 409, response.error_msg);
   refuse(client, 503,
          fmt::format("this node cannot confirm that its records are up to date ({}). Try again, or "

@@ -31,9 +31,8 @@ int record_request_of(const HttpRequest& http, std::string& text);
 
 class RecordsServer final : public FrontEnd {
  public:
-  // The lowest sender address that this server puts on its requests to the node. All addresses from
-  // this one upwards belong to this server, so the node must pass answers for them to
-  // on_response().
+  // This server sends its requests to the node from this endpoint and higher ones. The node must
+  // pass all answers for these endpoints to on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{3} << 62};
 
   // Passes a request to the node in which the server runs.

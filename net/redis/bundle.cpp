@@ -8,10 +8,10 @@ namespace {
 // When a RedisBundle is cleared, buffers of up to this many bytes are kept, so that the next
 // commands need no new allocation. Larger buffers are freed.
 constexpr size_t kKeptBytes = 256;
-// The Redis server limits the number of unfinished increments. Transactions and reads of several
-// counters have longer replies, which the cluster must store, so they use up more of this limit.
-// Each is charged as one increment, plus one more for every kOperationsPerWeight operations in it.
-// For example, an MGET of 32 counters is charged as three increments.
+// The Redis server limits the number of unfinished increments. Under this limit, a large command is
+// treated as one increment, plus one more for every kOperationsPerWeight operations in it. For
+// example, an MGET of 32 counters equals three increments. The reason is that the cluster must
+// store the long reply.
 constexpr size_t kOperationsPerWeight = 16;
 
 void put_value(int64_t value, bool resp3, std::string& out) {

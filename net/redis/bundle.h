@@ -1,4 +1,4 @@
-// RedisBundle: several commands of one Redis client, combined into one Raft log entry.
+// RedisBundle: several commands of one Redis client, combined into one command for the Raft log.
 //
 // The state machine executes a bundle atomically (core/counter/operations.h): no command of another
 // client runs in between, and each command sees the effects of the commands before it. Bundles make
@@ -43,10 +43,9 @@ class RedisBundle {
   // The number of commands in the bundle. A transaction with n commands counts as n + 1, because
   // EXEC is a command, too.
   size_t size() const { return replies_.size(); }
-  // Returns how many increments these commands are equivalent to. The server needs this number
-  // because it limits how many increments may be in progress at once. An increment or a GET equals
-  // one increment. A transaction or a read of several counters also equals one, plus one more for
-  // every 16 operations in it (see kOperationsPerWeight).
+  // Returns how much of the server's limit on unfinished increments these commands use up. Each
+  // command has a weight of 1. A transaction or a read of several counters weighs 1 more for every
+  // 16 operations in it (see kOperationsPerWeight).
   size_t weight() const { return weight_; }
   // The number of increments in the bundle, including those in transactions.
   size_t increment_count() const { return increment_count_; }

@@ -72,9 +72,9 @@ constexpr std::string_view kNoSet =
 constexpr std::string_view kNoDelete =
     "subtract the value of the counter with DECRBY, or use another name. A counter that is 0 does "
     "not exist any more. To remove many counters, use 'tallyctl counters PREFIX --remove'";
-// Why Tally does not support SCAN. In Redis, SCAN returns a part of the names and a number (the
-// cursor), which says where the next call continues. Tally's counters are ordered by their names.
-// So the cursor would have to contain a name, and a number is too short for this.
+// The advice for users of SCAN, which Tally does not support. SCAN lists names page by page, and
+// uses a number to mark where the next page begins. Tally orders its counters by name, so the mark
+// would have to be a name, which does not fit into a number.
 constexpr std::string_view kNoScan =
     "use 'tallyctl counters PREFIX' to list counters. DBSIZE returns their number";
 constexpr std::string_view kNoExpiry = "counters do not expire";

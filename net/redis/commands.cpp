@@ -118,9 +118,9 @@ Permission RedisServer::permission_of(const Connection& connection) {
   return identity == nullptr ? permission : std::min(permission, identity->permission);
 }
 
-// Returns the error with which the server refuses `command`: NOPERM if the client has logged in,
-// and NOAUTH if it has not. Commands such as AUTH work without a login, so for them an empty string
-// replaces NOAUTH.
+// Returns the error for a client that lacks the permission for `command`: NOPERM if the client has
+// logged in, and NOAUTH if it has not. Returns an empty string if the client is using a command
+// that needs no login, such as AUTH.
 // REQUIRES: the client has not logged in, or lacks the permission for `command`.
 std::string RedisServer::permission_error(const Connection& connection,
                                           const RedisCommand& command) {

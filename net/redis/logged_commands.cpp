@@ -19,17 +19,16 @@ constexpr std::string_view kTooManyUnderWay =
 constexpr std::string_view kUnknown =
     "UNKNOWN the increment may have been applied, or may still be applied. Do not just repeat it: "
     "look at the counter first. With TALLY.INCRBY, repeating is safe";
-// The commands that a client sends in a row are combined into a bundle, which becomes one log
-// entry. When a bundle has this many bytes, no more commands are added to it. Larger bundles would
-// hardly be faster, and would delay other clients.
+// Consecutive commands of a client are combined into one log entry, until the entry has this many
+// bytes. Larger entries would hardly be faster, and would delay other clients.
 constexpr size_t kBundleBytes = size_t{16} << 10;
-// The maximum number of commands in a transaction, and also the maximum number of counter
-// operations in it. The limit makes sure that all replies fit into one answer of the state machine.
+// A transaction may have at most this many commands, and at most this many counter operations. With
+// this limit, all its replies fit into one answer of the state machine.
 constexpr size_t kTransactionSizeMax = 4096;
 constexpr size_t kTransactionBytesMax = kCommandBytesMax - kBundleBytes;
-// If a client sends reads right after its increments, the reads can go into the same log entry. An
-// entry takes at most this many reads for each increment in it. Further reads wait until the entry
-// is applied, and are then answered from this node's memory, which is cheaper if there are many.
+// Reads that directly follow a client's increments go into the same log entry, up to this many
+// reads per increment. Further reads wait until the entry is applied, because it is cheaper to
+// answer many reads from this node's memory.
 constexpr size_t kReadsPerIncrement = 8;
 
 // Adds PING or ECHO to a transaction. Many client libraries send PING from time to time to check
@@ -47,8 +46,8 @@ std::string add_echo(std::span<const std::string_view> arguments, RedisBundle& t
   return {};
 }
 
-// Returns true if the command can be part of a transaction. DBSIZE cannot, although it is a read,
-// because a log entry cannot read the number of counters.
+// Returns true if the command can be part of a transaction. DBSIZE cannot, because a transaction
+// becomes a log entry, and a log entry can only access counters by name.
 bool can_be_queued(const RedisCommand& command) {
   const bool uses_counters =
       command.kind == RedisCommandKind::kIncrement || command.kind == RedisCommandKind::kRead;
@@ -97,9 +96,9 @@ RedisServer::Step RedisServer::refuse(Connection& connection, std::string_view t
   return Step::kDone;
 }
 
-// Returns the error with which this node refuses an increment of the counter `name`, or an empty
-// string if it accepts the increment. A node refuses if it is not the leader and forwarding is
-// turned off. The error is a MOVED redirection to the leader, or says that no leader is known.
+// Returns an error if this node is not the leader and may not forward increments to the leader.
+// Otherwise, returns an empty string. The error sends the client to the leader (MOVED), or says
+// that no leader is known. `name` is the counter that the client wants to increment.
 std::string RedisServer::refusal(std::string_view name) const {
   if (config_.forward || owner_.redis_is_leader()) return {};
   const std::string address = owner_.redis_leader_address();
@@ -125,9 +124,8 @@ std::string RedisServer::choose_member(Connection& connection, std::string_view 
 
 // ---- Bundles: commands that share one log entry
 
-// Returns true if the command that was just parsed is a read that can share a log entry with the
-// client's preceding increments. DBSIZE never can, because a log entry can read counters only by
-// name.
+// Returns true if `command` is a read that can go into the same log entry as the client's preceding
+// increments. The read must name its counters, which rules out DBSIZE.
 bool RedisServer::may_join_bundle(const Connection& connection, const RedisCommand& command) const {
   const RedisBundle& bundle = connection.bundle;
   const size_t names = parsed_.arguments.size() - 1;
@@ -149,9 +147,9 @@ RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand
                                       const Arguments& arguments) {
   if (connection.bundle_sent || !connection.slots.empty()) return Step::kWait;
   RedisBundle& bundle = connection.bundle;
-  // Near the limit on the number of counters, the cluster may refuse an increment that creates a
-  // new counter. It would then also refuse all other commands in the same log entry. So send such
-  // an increment alone.
+  // If the cluster has almost the maximum number of counters, it may refuse an increment that
+  // creates a new counter. Send such an increment alone, because all other commands in its log
+  // entry would be refused with it.
   const bool alone = is_near_counter_limit(bundle) && counters().value(arguments[1]) == 0;
   if (bundle.empty()) {
     const std::string error = choose_member(connection, arguments[1]);
@@ -181,9 +179,9 @@ void RedisServer::on_bundle_done(Connection& connection, const Client::Done& don
   connection.bundle_sent = false;
   if (connection.fd >= 0) {
     mark_dirty(connection);
-    // kRefused means that the only operation in the request has failed, for example because of a
-    // bound. The state machine's reply then has the same format as after a success, so
-    // put_replies() handles both cases. It turns the failure into an error for the client.
+    // Treat kRefused like a success. It means that the request's only increment would have
+    // overflowed. The state machine's reply has the usual format then, and put_replies() turns it
+    // into an error for the client.
     if (done.outcome == Outcome::kOk || done.reason == Reason::kRefused) {
       counts_.errors += bundle.put_replies(done.reply, connection.resp3, connection.out);
     } else {
@@ -251,9 +249,9 @@ RedisServer::Step RedisServer::queue(Connection& connection, const RedisCommand&
   return Step::kDone;
 }
 
-// Starts the execution of a transaction. If one of its commands could not be queued, rejects the
-// whole transaction: many client libraries send MULTI, the commands and EXEC without waiting for
-// replies, and rely on the server to execute either all of them or none.
+// Handles EXEC: starts to execute the queued commands. If any command could not be queued, none is
+// executed. Many client libraries send a whole transaction without reading the replies in between,
+// and rely on getting all or nothing.
 void RedisServer::execute_transaction(Connection& connection) {
   const auto transaction = std::exchange(connection.transaction, nullptr);
   if (std::exchange(connection.relies_on_watch, false)) {
@@ -277,8 +275,8 @@ void RedisServer::execute_transaction(Connection& connection) {
   const std::string error = choose_member(connection, {});
   if (!error.empty()) return fail(connection, error);
   connection.bundle.add_transaction(transaction->bundle);
-  // If the number of counters is close to its limit, the cluster may refuse this transaction, and
-  // with it all commands in the same request. So keep later commands out of this request.
+  // If the cluster has almost the maximum number of counters, it may refuse this transaction. Add
+  // no further commands to the request then, because they would be refused with it.
   connection.bundle_closed = is_near_counter_limit(connection.bundle);
 }
 

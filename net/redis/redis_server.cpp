@@ -21,9 +21,8 @@ constexpr RespLimits kStrangerLimits{.argument_count_max = 16, .command_bytes_ma
 // How long the server waits before it repeats a failed request for a read index. The read index
 // says how far this node must apply the log before it may answer reads.
 constexpr Duration kAskAgainAfter = std::chrono::milliseconds(10);
-// Before the server answers reads, it asks how far the node must have applied the log (the read
-// index). If no answer comes within this time, the server asks again. The first request was
-// probably lost, for example because the connection to the leader broke.
+// If the leader does not answer a ReadIndexRequest within this time, the server sends a new one.
+// The first request was probably lost, for example because the connection to the leader broke.
 constexpr Duration kAnswerMax = std::chrono::seconds(1);
 // A client must complete its TLS handshake within this time, because a connection needs much more
 // memory during the handshake than after it.
@@ -33,9 +32,8 @@ constexpr size_t kReadBytes = size_t{64} << 10;
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
 // Raft's heartbeats.
 constexpr size_t kReadBytesOfAll = size_t{1} << 20;
-// The server may read at least this many bytes from each client in one iteration of the event loop.
-// Without this minimum, a client's share of kReadBytesOfAll would be too small when there are very
-// many clients.
+// In each iteration of the event loop, the server may always read this many bytes from a client.
+// With very many clients, an equal share of kReadBytesOfAll would be too small.
 constexpr size_t kReadBytesMin = size_t{4} << 10;
 // The server stops reading from a client when this many bytes of its commands are waiting to be
 // executed (back-pressure). If the first waiting command alone is larger than this, the server
@@ -46,9 +44,8 @@ constexpr size_t kHeldInputBytesMax = size_t{80} << 10;
 // so that Raft's heartbeats are not delayed.
 constexpr Duration kTurnMax = std::chrono::milliseconds(10);
 
-// The Redis server acts as several clients of its node, each with its own Endpoint. It uses this
-// one to ask whether it may answer reads. The next ones belong to the sessions that execute
-// increments: session N uses kReadsEndpoint + 1 + N.
+// The endpoint from which the Redis server sends its ReadIndexRequests to the node. Increments are
+// sent from the following endpoints: session N uses kReadsEndpoint + 1 + N.
 constexpr Endpoint kReadsEndpoint = RedisServer::kFirstEndpoint;
 
 }  // namespace
@@ -149,9 +146,9 @@ void RedisServer::on_connection_ready(Connection& connection, uint32_t events) {
 
 // Returns how many more bytes the server may read from the connection now.
 size_t RedisServer::input_room(const Connection& connection) {
-  // If the first command in the buffer is incomplete, read on even beyond kHeldInputBytesMax.
-  // Otherwise, a larger command could never be executed. The buffer still cannot grow without
-  // limit, because the parser limits the size of a command.
+  // Always read the first command in the buffer to its end. Otherwise, a command larger than
+  // kHeldInputBytesMax could never be executed. The parser limits the size of a command, so the
+  // buffer cannot grow forever.
   if (connection.in.size() < connection.need) return kReadBytes;
   return kHeldInputBytesMax - std::min(kHeldInputBytesMax, connection.in.size());
 }
@@ -189,9 +186,9 @@ void RedisServer::receive(Connection& connection) {
     return maybe_end(connection);
   }
   slots_.touch(connection.slot);
-  // This connection will be closed soon, so ignore the received data. The server must read the data
-  // nevertheless: if a socket is closed while it has unread data, TCP resets the connection, and
-  // the client may lose replies that were already sent.
+  // Discard the data, because this connection is about to be closed. It had to be read anyway:
+  // closing a socket with unread data makes TCP reset the connection, and the client could then
+  // lose its last replies.
   if (connection.closing) return;
   if (config_.credentials != nullptr && !config_.allows_plain && !stream.has_tls()) {
     fail(connection,
@@ -214,8 +211,8 @@ void RedisServer::receive(Connection& connection) {
 
 // Executes the commands in `bytes` in order, until one of them must wait. The remaining commands
 // are kept in `connection.in`.
-// REQUIRES: `bytes` is the whole content of `connection.in`, or, if that buffer is empty, the data
-// that has just arrived from the client.
+// REQUIRES: `bytes` contains all of the client's unexecuted input. It is either `connection.in`
+// itself, or newly received data while `connection.in` is empty.
 void RedisServer::execute_all(Connection& connection, std::string_view bytes, Allowance allowance) {
   const bool in_place = connection.in.empty();
   const size_t whole = bytes.size();
@@ -262,10 +259,9 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes, Al
   }
 }
 
-// Pauses the connection's reads until the leader has told this node how much of the log it must
-// apply before answering them. `bytes` is the total size of the commands that are waiting now.
-// Reads that arrive later cannot use the same answer from the leader, because they may have to see
-// newer writes.
+// Pauses the connection's reads until this node has confirmed with the leader that it is up to
+// date. `bytes` is the total size of the commands received so far. The confirmation covers only
+// these commands, because a later read may have to see newer writes.
 void RedisServer::wait_for_index(Connection& connection, size_t bytes) {
   connection.reads = true;
   connection.read_bytes = bytes;
@@ -360,8 +356,8 @@ size_t RedisServer::reply(Time now) {
   return flush();
 }
 
-// Arranges to ask for a read index again, on behalf of the reads that were waiting for the previous
-// request. submit() sends the new ReadIndexRequest at the time `at` or later.
+// Schedules a new ReadIndexRequest for the time `at` or later. The reads that were waiting for the
+// last request now wait for the new one.
 // REQUIRES: the last request has failed, or is considered lost.
 void RedisServer::ask_again(Time at) {
   answer_by_ = kNever;
@@ -399,12 +395,11 @@ void RedisServer::after_execution(Connection& connection) {
   maybe_end(connection);
 }
 
-// Answers the waiting reads of the connections in `readers`, now that this node is up to date, and
-// removes these connections from the list. If this takes too long, the rest stay in the list for
-// the next iteration of the event loop.
+// Answers the waiting reads of the connections in `readers`, and removes these connections from the
+// list. If this takes too long, the rest stay in the list for the next iteration of the event loop.
 //
-// If `failed` is true, the node could not confirm in time that it is up to date, and all these
-// reads get errors instead.
+// If `failed` is true, all reads get an error instead, because this node could not confirm that it
+// is up to date.
 void RedisServer::serve_readers(std::vector<uint32_t>& readers, bool failed) {
   size_t count = 0;
   while (count < readers.size() && (failed || !turn_is_long())) {

@@ -63,16 +63,16 @@ struct RedisConfig {
   // The file with the users and the hashes of their passwords (net/redis/users.h). If empty, every
   // client may use all commands without a password.
   std::string users_file;
-  // This node's TLS certificate. The object must outlive the server. If null, the server does not
-  // support TLS. Otherwise, clients must use TLS. If there is no `users_file`, clients also need a
-  // certificate.
+  // This node's TLS certificate, which must outlive the server. If it is set, clients must use TLS.
+  // They must also present a certificate, unless there is a `users_file`. If it is null, TLS is not
+  // supported.
   TlsCredentials* credentials = nullptr;
   bool allows_plain = false;  // if `credentials` is set: also accept connections without TLS
   // Limits how many sessions the clients of one IP address can open with TALLY.OPEN. The object
   // must outlive the server. If null, there is no limit.
   HeldSessions* sessions = nullptr;
-  // The limits of the node. If waiting_count_max increments are unfinished, the server refuses
-  // further increments with the error TRYAGAIN.
+  // The node's configured limits. For example, the server refuses new increments with the error
+  // TRYAGAIN while limits.waiting_count_max increments are in progress.
   NodeLimits limits;
   size_t connection_count_max = 20'000;
   // Maximum number of connections from one IP address; 0: no limit.
@@ -121,9 +121,8 @@ struct RedisCounts {
 
 class RedisServer final : public FrontEnd {
  public:
-  // The Redis server sends requests to the node like any other client. As the sender addresses of
-  // these requests, it uses this number and higher ones. The node must pass every answer for such
-  // an address to on_response().
+  // The Redis server sends its requests to the node from this endpoint and higher ones. The node
+  // must pass all answers for these endpoints to on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{1} << 63};
 
   // `loop` and `owner` must outlive the server.
@@ -156,17 +155,17 @@ class RedisServer final : public FrontEnd {
   const RedisCounts& counts() const { return counts_; }
 
  private:
-  // A command that was started and not answered yet, such as TALLY.INCRBY. Its reply may have to
-  // wait even when its outcome is known, because replies must have the same order as the commands.
+  // A TALLY command, such as TALLY.INCRBY, that has been started but not answered. Replies must be
+  // sent in order, so a finished command stays here until all earlier ones have finished, too.
   struct Slot {
     RedisVerb verb;
     Bits128 secret = {};  // only for TALLY.OPEN: the secret part of the new session's id
-    // Only for TALLY.OPEN: the client's IP address, if the number of open sessions for this address
-    // is limited (see net/tcp/held_sessions.h). Empty: there is no limit.
+    // Only for TALLY.OPEN: the IP address whose session limit applies to the new session (see
+    // net/tcp/held_sessions.h). Empty if no limit applies.
     std::optional<Origin> origin = {};
-    // Only for TALLY.OUTCOME with SESSION, and otherwise 0: a hash of the counter name in the
-    // command. It is compared with the hash that was stored with the increment. If they differ, the
-    // client has named the wrong counter, and gets the error REUSED.
+    // A hash of the counter name in a TALLY.OUTCOME command with SESSION. It is 0 for all other
+    // commands. If the original increment has a different hash, the client has named the wrong
+    // counter, and gets the error REUSED.
     uint32_t name_hash = 0;
     // The outcome of the command, or empty if it is not finished.
     std::optional<Client::Done> done = {};
@@ -201,29 +200,28 @@ class RedisServer final : public FrontEnd {
     bool reads = false;        // waiting for a read index; in the list `readers_` or `asking_`
     bool bundle_sent = false;  // `bundle` was sent to the node and is not answered yet
     bool bundle_closed = false;  // no further command may be added to `bundle`
-    // True if the client has sent WATCH, which Tally does not support. EXEC then refuses the
-    // transaction, because many clients send it without waiting for the reply to WATCH, and believe
-    // that it is protected. (Refusing MULTI would not help: the commands after it would be executed
-    // at once.) EXEC, DISCARD and UNWATCH reset the flag.
+    // True if the client has sent WATCH, which Tally does not support. The next EXEC then fails,
+    // because the client may not have read the error for WATCH yet, and may believe that its
+    // transaction is protected. Failing MULTI instead would let the commands run outside a
+    // transaction. EXEC, DISCARD and UNWATCH reset the flag.
     bool relies_on_watch = false;
-    // The session in which this connection's unanswered commands were sent to the node, as an index
-    // into the session pool (net/redis/session_pool.h). Meaningless while is_busy() is false.
+    // The index of the session (net/redis/session_pool.h) that is executing this connection's
+    // commands. Valid only while is_busy() is true.
     uint32_t member = 0;
     // The number of the command in `slots[0]`. Commands are numbered consecutively, and each answer
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
     uint32_t first_slot = 0;
     size_t need = 0;  // `in` is incomplete until it has this many bytes; don't parse it before
-    // While the connection waits for a read index from the leader (ReadIndexRequest): how many
-    // bytes of commands were in `in` when the wait began. Only the reads in these bytes may use
-    // that index. A read that arrived later needs a new one, or it could miss recent increments.
+    // While the connection waits for a read index: the size of `in` when the wait began. The read
+    // index is valid only for the reads in these bytes. A read that arrived later could miss recent
+    // increments, so it needs a new read index.
     size_t read_bytes = 0;
     Time read_by;           // reads that have no read index by this time get an error
     Time moved_at;          // while `blocked` is true: when the client last read or sent data
     size_t held_bytes = 0;  // the part of RedisServer::held_bytes_ that belongs to this connection
-    // `bundle` and `slots` hold the commands that the node has not answered yet. `bundle` is for
-    // ordinary Redis commands, such as INCR, which share one log entry. `slots` is for commands
-    // such as TALLY.INCRBY, which go to the node one by one. A connection never uses both at the
-    // same time.
+    // The commands that are waiting for an answer from the node. Ordinary commands such as INCR are
+    // in `bundle`, and share one log entry. Commands such as TALLY.INCRBY are in `slots`, and are
+    // sent one by one. Only one of the two is in use at a time.
     RedisBundle bundle;
     std::vector<Slot> slots;                   // in the order of the commands
     std::unique_ptr<Transaction> transaction;  // null: the client is not between MULTI and EXEC
@@ -245,10 +243,9 @@ class RedisServer final : public FrontEnd {
     kDone,  // the command was answered, or its execution has started
     kWait,  // nothing was done: the command must wait, and be tried again later
   };
-  // Tells execute_all() which reads it may answer now. Before the server answers a read, it must
-  // check with the leader that this node is up to date. One check covers only the commands that had
-  // arrived when the check began: the first `read_bytes` bytes of the input. Later reads need a new
-  // check, or they could miss recent increments.
+  // Tells execute_all() which reads it may answer: those in the first `read_bytes` bytes of the
+  // input. These reads arrived before this node last checked with the leader that it is up to date.
+  // Later reads must wait for the next check, or they could miss recent increments.
   struct Allowance {
     size_t read_bytes = 0;
     bool failed = false;  // no read index was received in time: reply with errors
@@ -336,9 +333,9 @@ class RedisServer final : public FrontEnd {
   Loop& loop_;
   RedisConfig config_;
   RedisUsers users_;
-  // A client that has begun a TLS handshake. If the handshake is not complete at the time `until`,
-  // the server closes the connection. The list `handshakes_` begins with the oldest handshake. It
-  // may contain clients that have completed the handshake or disconnected in the meantime.
+  // The deadline for a client's TLS handshake. If the handshake is not complete at the time
+  // `until`, the server closes the connection. An entry stays in `handshakes_` until its deadline,
+  // even if the handshake ends earlier.
   struct Handshake {
     uint32_t index = 0;
     uint64_t id = 0;
@@ -349,8 +346,8 @@ class RedisServer final : public FrontEnd {
   Listener listener_;
   Time now_;
   SessionPool pool_;
-  // How many commands were sent to the node and are not answered yet. waiting_count_max limits this
-  // number. An expensive command, such as a read of many counters, counts as several (see
+  // The number of commands that are waiting for an answer from the node. It is limited by
+  // waiting_count_max. A large command, such as a read of many counters, adds more than 1 (see
   // RedisBundle::weight()).
   size_t under_way_ = 0;
   ClientSlots slots_;  // shares the allowed connections among IP addresses
@@ -369,9 +366,9 @@ class RedisServer final : public FrontEnd {
   std::vector<uint32_t> scratch_;   // temporary list; kept here to reuse its memory
   Time turn_began_;                 // when the last reply() began to execute waiting commands
 
-  // Connections with reads for which the leader has not been asked yet. Before it answers a read,
-  // the server sends a ReadIndexRequest to learn how much of the log it must have applied. Only one
-  // such request is in flight at a time, so new reads wait here for the next one.
+  // The connections whose reads are waiting for the next ReadIndexRequest to be sent to the leader.
+  // Only one such request is in flight at a time, so new reads collect here until the current one
+  // is done.
   std::vector<uint32_t> readers_;
   // The connections whose reads are waiting for the last ReadIndexRequest. That request asks the
   // leader how much of the log this node must apply before it may answer the reads.
@@ -379,9 +376,9 @@ class RedisServer final : public FrontEnd {
   // If the leader has not answered the last ReadIndexRequest by this time, the request is
   // considered lost, and the server sends another one. kNever: no answer is expected.
   Time answer_by_ = kNever;
-  // The leader's answer to the last ReadIndexRequest. The reads in `asking_` may be answered once
-  // this node has applied the log up to this index. Empty before the answer arrives, and after all
-  // these reads are answered.
+  // The log index that this node must apply before it may answer the reads in `asking_`. The leader
+  // sends it in answer to a ReadIndexRequest. Empty until that answer arrives, and again once the
+  // reads are answered.
   std::optional<LogIndex> read_index_;
   uint64_t question_ = 0;          // the request id of the last ReadIndexRequest
   Time ask_again_at_;              // after a failed ReadIndexRequest: when to send the next one

@@ -83,8 +83,8 @@ void RedisServer::flush_one(Connection& connection) {
   connection.blocked = connection.has_replies();
   watch_right(connection);
   settle_memory(connection);
-  // The server stops executing a client's commands while too many of its replies are unsent. Some
-  // replies may have been sent now, so schedule the waiting commands for another try.
+  // The client's commands may have been paused because too many replies were unsent. Now that some
+  // replies may have been sent, try these commands again.
   const bool waits = connection.reads || connection.is_busy();
   const bool has_command = !connection.in.empty() && connection.in.size() >= connection.need;
   if (!waits && has_command) resume(connection);
@@ -156,8 +156,7 @@ RedisServer::Connection& RedisServer::largest_connection() {
 
 // ---- The end of a connection ----
 
-// Closes the connection if it should end (`closing` or `ended`) and all of its commands were
-// answered.
+// Closes the connection if either side wants to end it and all replies have been sent.
 void RedisServer::maybe_end(Connection& connection) {
   const bool ending = connection.closing || connection.ended;
   const bool quiet = !connection.is_busy() && !connection.reads && !connection.resumes &&

@@ -42,8 +42,8 @@ bool SessionPool::is_roomy(uint32_t member) const {
 std::optional<uint32_t> SessionPool::choose() {
   if (current_ < members_.size() && is_roomy(current_)) return current_;
   const auto count = static_cast<uint32_t>(members_.size());
-  // Take the first session that has enough room. Under low load, the later sessions then stay
-  // unused and can expire.
+  // Prefer the first sessions in the pool. Under low load, the others then stay unused and can
+  // expire.
   for (uint32_t i = 0; i < count; ++i) {
     if (is_roomy(i)) return current_ = i;
   }

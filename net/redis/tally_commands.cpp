@@ -125,10 +125,9 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     return std::string(kNotAnInteger);
   }
   if (increments) {
-    // A client can later ask TALLY.OUTCOME about this increment, and might name the wrong counter.
-    // To detect this mistake, the cluster stores a hash of the counter's name with the answer. Only
-    // increments in a session need the hash: with ONCE, the name is already part of the stored key
-    // (see counter_key()).
+    // Ask the cluster to store a hash of the counter's name with the answer. TALLY.OUTCOME can then
+    // detect a client that asks about this increment but names the wrong counter. An increment with
+    // ONCE needs no hash, because its stored key already contains the name (see counter_key()).
     increment.wants_name_hash = session.has_value();
     execute.command = increment_command(increment);
   } else if (increment.lower || increment.upper) {
@@ -149,10 +148,9 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     execute.identity = keyed;
     return {};
   }
-  // With the argument FIRST, the client says that it has received the answers to all its commands
-  // with a lower sequence number. The cluster can then delete its stored copies of these answers.
-  // TALLY.INCRBY requires FIRST, because the answers would otherwise pile up. For TALLY.OUTCOME, it
-  // is optional, and the default of 1 deletes nothing.
+  // FIRST is the lowest sequence number for which the client still needs an answer. The cluster
+  // deletes the stored answers below it. TALLY.INCRBY requires FIRST, so that answers do not pile
+  // up. For TALLY.OUTCOME, FIRST defaults to 1, which deletes nothing.
   if (!increments && !first) first = 1;
   if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
   if (*first < 1 || *sequence < *first) {
@@ -203,9 +201,8 @@ std::string_view not_executed_text(Reason reason) {
   }
 }
 
-// Each IP address may have only a limited number of sessions and idempotency keys (ONCE). Returns
-// the address whose limit applies to this client. For a client that has logged in as an
-// administrator, returns 0, which means no limit.
+// Returns the client's IP address, for the limits on sessions and idempotency keys per address.
+// Returns 0 for a client that has logged in as an administrator, who is exempt from these limits.
 Origin RedisServer::limited_origin(const Connection& connection) const {
   const bool exempt =
       !config_.users_file.empty() && permission_of(connection) == Permission::kAdminister;
@@ -332,8 +329,8 @@ void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
   if (done.reason == Reason::kStaleSequence) return fail(connection, kConfirmed);
   if (done.reason == Reason::kWindow) return fail(connection, kNotYetExecuted);
   if (done.reason == Reason::kKeysFull) return fail(connection, kNoRoomForOutcome);
-  // Any result other than "applied", "refused" or "never applied" means that the query itself has
-  // failed, for example because there was no leader. The increment's outcome is then still unknown.
+  // TALLY.OUTCOME itself has failed, for example because there was no leader. So it is still
+  // unknown what happened to the increment.
   if (!applied && !refused && done.reason != Reason::kNeverApplied) {
     return fail(connection, kUnknownOutcome);
   }
@@ -342,9 +339,9 @@ void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
     return fail(connection, kOtherCounter);
   }
   put_array(connection.out, 3);
-  // If the client asked by idempotency key (ONCE) and the cluster does not know the key, answer
-  // "not_found". "never_applied" could be wrong: the increment may have been applied so long ago
-  // that the cluster has forgotten its key.
+  // The cluster forgets idempotency keys (ONCE) after a while, so an unknown key may belong to an
+  // increment that was applied long ago. For such a key, answer "not_found" and not
+  // "never_applied".
   put_bulk(connection.out, applied   ? "applied"
                            : refused ? "refused"
                            : by_key  ? "not_found"

@@ -6,21 +6,19 @@
 namespace tally {
 namespace {
 
-// The longest time for which the leader waits for more requests, in order to write them to disk in
-// one batch. The wait is usually shorter, because it also never lasts longer than the previous
-// commit took. A limit of half a millisecond proved too short on fully loaded processors.
+// The leader waits at most this long for more requests, in order to write them to disk in one
+// batch. Most waits end much earlier. A limit of half a millisecond proved too short on busy
+// processors.
 constexpr Duration kGatherMax = std::chrono::milliseconds(2);
-// After a commit, the leader briefly waits for more requests from the clients that it has just
-// answered, in order to write them to disk together. It does not wait if it has answered more than
-// this many connections, because so many clients would take too long.
+// After a commit, the leader waits briefly for the next requests of the clients that it has just
+// answered. With more client connections than this, the wait would take too long, so the leader
+// skips it.
 constexpr size_t kAnsweredMax = 24;
-// After a commit, the leader briefly waits for more requests from the clients that it has just
-// answered. If this many waits in a row end with fewer requests than expected, it waits less often
-// (see kSkippedMax).
+// After a commit, the leader waits briefly for the clients' next requests. If too few requests
+// arrive this many times in a row, the leader skips most of these waits (see kSkippedMax).
 constexpr uint64_t kMissedMax = 8;
-// After a commit, the leader normally waits briefly for more requests, to write them in one batch.
-// If this has failed kMissedMax times in a row, the leader tries it only once every kSkippedMax
-// commits, until it works again.
+// After a commit, the leader normally waits briefly for more requests. While these waits keep being
+// useless, it waits only once in this many commits, to find out whether waiting helps again.
 constexpr uint64_t kSkippedMax = 64;
 
 }  // namespace

@@ -36,9 +36,9 @@ class Batching {
     Time began;
     Time ended;
     bool heard;  // the server has read from clients in this iteration
-    // Roughly how many clients got an answer in this iteration, and so may soon send their next
-    // request. This is the number of connections on which the server has sent something, plus the
-    // number of answers to requests that other nodes had forwarded.
+    // Roughly how many clients were answered in this iteration, and so may soon send another
+    // request. Each connection with something to send adds one, and so does each answer to a
+    // forwarded request.
     size_t answered_count;
     bool leads;              // this node is the leader, and is not handing over leadership
     LogIndex last;           // the index of the last log entry
@@ -48,12 +48,12 @@ class Batching {
   // Must be called at the end of every iteration of the event loop.
   void on_turn(const Turn& turn);
 
-  // The server should not read from clients before this time, so that more requests are waiting
-  // when the next batch begins. Time::min() means that the server may read now.
+  // Returns the time until which the server should stop reading from clients. Requests pile up
+  // during this pause, and then form a larger batch. Time::min() means that there is no pause.
   Time deaf_until() const { return deaf_until_; }
 
-  // Returns true while the server should hold back all requests that would add log entries. More
-  // such requests will probably arrive soon, and can then be written to disk together with them.
+  // Returns true while the server should hold back write requests. More requests will probably
+  // arrive soon, and all of them can then be written to disk together.
   bool keeps() const { return wanted_ > 0; }
   // Returns true when the server should stop holding back requests, and pass them to Raft. `kept`
   // is the number of requests that it is holding back.
@@ -66,9 +66,8 @@ class Batching {
   void release(uint64_t kept);
 
  private:
-  // Returns true if the leader should wait briefly after a commit, so that the clients that it has
-  // just answered can send their next requests. Normally, it should. But if it has waited in vain
-  // many times in a row, it waits only after every 64th commit.
+  // Returns true if the leader should wait for more requests after this commit. This is normally
+  // the case. But after many useless waits in a row, the result is true only for every 64th commit.
   bool take_chance();
 
   Time deaf_until_ = Time::min();
@@ -78,8 +77,8 @@ class Batching {
   uint64_t wanted_ = 0;         // the number of requests to wait for; 0: do not wait
   Time keeps_until_ = kNever;
   uint64_t missed_count_ = 0;  // consecutive waits in which fewer than wanted_ requests arrived
-  // After a commit, the leader normally waits briefly for more requests. If this keeps being
-  // useless, it waits only after every 64th commit. This field counts the commits in between.
+  // The number of commits in a row after which the leader did not wait for more requests, because
+  // earlier waits were useless. When it reaches 64, the leader tries waiting again.
   uint64_t skipped_count_ = 0;
 };
 

@@ -337,9 +337,9 @@ std::string field_text(const ProtoMessage& message, const FieldDescriptor& field
   }
 }
 
-// Returns the name of the option that ends just before this position in the configuration file
-// `text`, or an empty string if there is none. The protobuf parser reports only the position of an
-// error, but our error messages should name the option. `line` and `column` begin at 0.
+// Returns the option name that ends just before `line` and `column` in the configuration file
+// `text`, or an empty string if there is none. Both numbers start at 0. This lets error messages
+// name the option, although the protobuf parser reports only a position.
 std::string name_before(std::string_view text, int line, int column) {
   for (; line > 0; --line) text.remove_prefix(std::min(text.size(), text.find('\n') + 1));
   text = text.substr(0, text.find('\n')).substr(0, static_cast<size_t>(std::max(column, 0)));

@@ -31,8 +31,8 @@ struct ServerOptions : NodeLimits {
   // The Raft groups that this process hosts, such as "counter=counters,metadata=records" (see
   // parse_groups()). If empty, the process hosts a single group with the name in `group`.
   std::string groups;
-  // The names of the groups that Redis clients and HTTP clients talk to. These names are ignored if
-  // the option `groups` is empty, because the process then hosts only one group.
+  // The groups that serve Redis clients and HTTP clients. These names matter only if the option
+  // `groups` is set. Otherwise, the process has only one group.
   std::string redis_group = "counter";
   std::string http_group = "metadata";
   std::vector<PeerAddress> members;  // all nodes of the group, including this one
@@ -42,9 +42,8 @@ struct ServerOptions : NodeLimits {
   // The address for Redis clients: HOST:PORT, or just PORT, which means 127.0.0.1:PORT. If empty,
   // the node does not serve Redis clients.
   std::string redis_listen;
-  // The address at which Redis clients on other computers can reach this node. While this node is
-  // the leader, the other nodes send this address to clients that must connect to the leader. If
-  // empty, redis_listen is used.
+  // The address at which Redis clients on other computers can reach this node. Followers redirect
+  // clients to this address while this node is the leader. If empty, redis_listen is used.
   std::string redis_advertise;
   // What a follower does with requests of Redis clients that need the leader. True: it forwards
   // them to the leader. False: it tells the clients to connect to the leader.
@@ -62,9 +61,10 @@ struct ServerOptions : NodeLimits {
   // running group.
   bool join = false;
   uint64_t connection_count_max = 20'000;  // maximum number of clients on each port
-  // The maximum number of clients with the same IP address, on each port. 0: no limit. Even then,
-  // one address cannot keep other clients out: when a port is full, the node makes room for a new
-  // client by disconnecting a client of the address with the most connections.
+  // The maximum number of clients with the same IP address, on each port. 0: no limit.
+  //
+  // Even without a limit, one address cannot keep other clients out. When a port is full, the
+  // address with the most connections loses one of them to the new client.
   uint64_t address_connection_count_max = 0;
   std::string commit;                    // the git commit from which the program was built
   uint16_t wire_version = kWireVersion;  // newest message format that this node uses
@@ -74,13 +74,13 @@ struct ServerOptions : NodeLimits {
   // A node with a higher priority takes over leadership from a node with a lower priority, as soon
   // as its log has caught up with the log of the leader.
   uint64_t priority = 1;
-  // If this is not 0, each commit allows the leader to answer reads for a short time without asking
-  // its followers. Clients can then read old values if a node's clock is wrong. RaftConfig::lease
-  // has the details.
+  // If this is not 0, the leader answers reads without asking its followers for a short time after
+  // each commit. Reads are then faster, but may return old values if a node's clock is wrong. See
+  // RaftConfig::lease.
   Duration lease = Duration(0);
-  // The maximum number of sessions that clients from one IP address can open at this node. With the
-  // default, one address cannot use up all sessions of the cluster, even if it opens this many at
-  // each of seven nodes.
+  // The maximum number of sessions that clients from one IP address can open at this node. The
+  // default is low enough that one address cannot use up all sessions of a cluster with seven
+  // nodes.
   uint64_t address_session_count_max = 12'000;
   uint64_t segment_bytes = uint64_t{64} << 20;  // the size of each log file
 };
@@ -102,9 +102,8 @@ struct ServerOption {
   uint64_t least = 0;
   uint64_t most = 0;
   bool reloads = false;  // a running node applies the new value when it receives SIGHUP
-  // If true, the option can be given only on the command line, and not in the configuration file.
-  // Such an option should affect only a single start of the node. In the configuration file, it
-  // would also affect all later starts.
+  // If true, the option can be given only on the command line. Such an option is meant for a single
+  // start of the node, whereas the configuration file applies to every start.
   bool only_flag = false;
 };
 

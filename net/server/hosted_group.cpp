@@ -23,26 +23,26 @@ namespace {
 // How often a node tells its peers how far its log has grown. If the node later loses the end of
 // its log, it finds this out from its peers at its next start.
 constexpr Duration kTellProgress = std::chrono::seconds(1);
-// The node saves in the file NODE, at least this often, how far its own log and the logs of its
-// peers have grown. These numbers later reveal whether a node has lost the end of its log.
+// At least this often, the node saves the lengths of its own log and of its peers' logs in the file
+// NODE. If a log is later shorter than its saved length, it has lost entries.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// When a peer starts or stops, this node waits this long, and then saves in the file NODE how far
-// each node's log has grown. The wait gives a restarted peer time to report on its log. Backups are
-// often made or restored while a node is stopped, and the saved numbers later reveal if a node
-// starts from an old backup.
+// This long after a peer has started or stopped, the node saves in the file NODE how long each
+// node's log is. Backups are often made while a node is stopped, and up-to-date lengths help to
+// detect a node that starts from an old backup. The delay gives a restarted peer time to report its
+// length.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // If another process still uses the data directory, a starting node waits this long for it to end.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
-// The leader needs only a quorum to commit, so it may send new entries to the remaining followers
-// later, by at most this time. Such a follower then writes several batches with a single sync. The
-// delay must be short, because commits have to wait for this follower if another one fails.
+// The leader may delay new entries by up to this time for followers that it does not need for a
+// quorum. Such a follower then gets many entries at once, and syncs its disk less often. The delay
+// is short because it also delays a commit when another follower fails.
 constexpr Duration kDeferral = std::chrono::milliseconds(5);
 // The maximum number of connections to the HTTP port for records. At this limit, their requests and
 // answers need at most about 200 MB.
 constexpr uint64_t kHttpConnectionsMax = 1000;
-// The log files of a process with several groups are made smaller, because even an empty log file
-// takes up its full size on disk. Their size is --segment-bytes divided by the number of groups,
-// but the division never takes it below this minimum.
+// With several groups, the size of a log file is --segment-bytes divided by the number of groups,
+// but the division stops at this minimum. Smaller files save space, because even an empty log file
+// takes up its full size on disk.
 constexpr uint64_t kDividedSegmentBytesMin = uint64_t{1} << 20;
 
 const char* role_text(const Raft& raft) {
@@ -123,16 +123,16 @@ std::string lock_directory(PosixDisk& disk, const std::string& path) {
 
 // Returns true if the request contains a command with more than one counter operation.
 //
-// Clients may not send such commands, because they could use them to fill the memory of all nodes:
-// the replies are long, and every node keeps each reply in case the client repeats the command. The
-// node's own Redis server may send them, because it knows when the replies can be deleted.
+// Only the node's own Redis server may send such commands. Their replies are long, and every node
+// stores a reply until the sender confirms it. A client that never confirmed its replies could fill
+// the memory of all nodes.
 bool has_several_operations(const ClientRequest& request) {
   const Bytes* command = command_in(request);
   if (command == nullptr) return false;
   std::string_view rest = command->view();
   Increment first;
-  // If the first operation is not valid, return false, so that the node gets the command. The node
-  // then refuses it and says why.
+  // If the first operation is invalid, return false. The command then reaches the node, which
+  // refuses it with a precise error message.
   if (rest.empty() || !read_operation(rest, first).empty()) return false;
   return !rest.empty();  // read_operation() has removed the first operation
 }
@@ -189,9 +189,8 @@ HostedGroup::~HostedGroup() {
 void HostedGroup::undo_first_start() {
   // If this was the node's first start, delete the file NODE, so that the operator can try again
   // with other options. But keep the file in two cases:
-  // - A peer may already know the id of the data directory, which is stored in the file. The next
-  //   start would choose a new id, and the peer would refuse the node as if its disk had been
-  //   wiped.
+  // - A peer may already know the directory id in the file. With a new id, this node would be
+  //   refused as if its disk had been wiped.
   // - The node may already have written to its log.
   const bool known = transport_ != nullptr && transport_->may_be_known();
   if (!had_past_ && !known && !started_) node_file_.remove();
@@ -290,9 +289,9 @@ std::string HostedGroup::start_node() {
   node_->start();
   disk_->deliver();
   if (!node_->running()) {
-    // The node may have failed to start because --groups now names another kind of data than this
-    // group has stored. To the node, this looks just like data from a newer release, so add a hint
-    // to check --groups.
+    // One possible cause is a wrong --groups option, such as "records" for a group that has stored
+    // counters. The node cannot tell this from data of a newer release, so add a hint to check the
+    // option.
     return fmt::format("{}: {}{}", directory_, node_->message(),
                        options_.groups.empty()
                            ? ""
@@ -366,9 +365,8 @@ Time HostedGroup::deadline(bool hears_clients) const {
 void HostedGroup::begin_turn(Time at, bool had_events) {
   if (disk_->has_news()) disk_->deliver();
   if (at >= transport_->deadline()) transport_->on_time(at);
-  // Run the node only if it may have something to do. If the group has a Redis or HTTP server
-  // (`front_ends_`), any event may be a new request, because these servers do not set `has_news_`
-  // when they receive data.
+  // Run the node only if it may have something to do. The Redis and HTTP servers do not announce
+  // new requests in `has_news_`. So if the group has such a server, run the node after every event.
   has_stepped_ = has_news_ || disk_->delivered_count() != seen_disk_count_ ||
                  (had_events && !front_ends_.empty()) ||
                  at >= std::min({node_deadline_, front_end_deadline(), batching_.keeps_until()});
@@ -394,8 +392,8 @@ void HostedGroup::end_turn(Time at, bool heard_clients, size_t answered) {
                      .applied_count = node_->applied_count()});
 }
 
-// Returns the earliest deadline of all front ends, which serve the clients of other protocols, such
-// as Redis. The next step of the node must begin by then.
+// Returns the earliest deadline of the group's Redis and HTTP servers. The next step of the node
+// must begin by then.
 Time HostedGroup::front_end_deadline() const {
   Time deadline = kNever;
   for (const FrontEnd* front_end : front_ends_) {
@@ -414,10 +412,9 @@ std::string HostedGroup::step(Time at) {
     kept_.clear();
   }
   node_->wake();
-  // Tell the node about small writes that have already finished. They finish at once, because they
-  // only copy data into the page cache, and the node can then begin its sync in this iteration of
-  // the event loop. If there were any, run the node again immediately: it may have more to write,
-  // such as the next piece of a snapshot.
+  // Small writes finish immediately, because they only copy data into the page cache. Tell the node
+  // about them now, so that it can start its sync without delay. Also schedule another step at
+  // once, because the node may have more to write, such as the next piece of a snapshot.
   if (disk_->deliver()) node_deadline_ = std::min(node_deadline_, at);
   if (!node_->running()) return fmt::format("the node stops: {}", node_->message());
   const std::string error = after_step();
@@ -429,10 +426,9 @@ std::string HostedGroup::step(Time at) {
 // Updates the metrics, the text log and the file NODE after a step of the node. Returns an empty
 // string, or an error message if the node must stop.
 //
-// Call this before sending any message of the step, for two reasons:
-// - If the data directory turns out to be an old copy, the node must send nothing.
-// - Before other nodes rely on this node's log, the file NODE must record that the log is no longer
-//   empty.
+// Must be called before the step's messages are sent, for two reasons:
+// - A node whose data turns out to be an old copy must send nothing.
+// - The file NODE must record the first write to the log before other nodes rely on that write.
 std::string HostedGroup::after_step() {
   const Time at = now();
   metrics_.on_step(at, *node_, !kept_.empty());
@@ -481,9 +477,9 @@ std::string HostedGroup::after_step() {
   return node_file_.begin_storing_batches();
 }
 
-// If the members of the group have changed, tells the transport, and writes the new members to the
-// file NODE. At the next start, the node must connect to the members before it has read its log, so
-// it takes them from this file. Returns an empty string, or an error message if the node must stop.
+// Passes any change of the group's members on to the transport and to the file NODE. The file needs
+// them because a restarting node connects to its peers before it reads its log. Returns an empty
+// string, or an error message if the node must stop.
 std::string HostedGroup::follow_members() {
   const Raft& raft = node_->raft();
   std::vector<Member> members = raft.reachable_members();
@@ -554,8 +550,8 @@ void HostedGroup::refuse(const Envelope& request, Outcome outcome, Reason reason
   transport_->send({request.to, request.from, std::move(refusal)});
 }
 
-// Passes a client's request to the node. If `batching_` wants to collect a larger batch, holds the
-// request back instead.
+// Passes a client's request to the node. While `batching_` is collecting a larger batch, a write
+// request is held back in `kept_` instead.
 void HostedGroup::take_request(Envelope&& envelope) {
   has_news_ = true;
   if (batching_.keeps() && !is_read(std::get<ClientRequest>(envelope.message))) {
@@ -605,8 +601,7 @@ std::string HostedGroup::on_members_command(const net::MembersCommand& command) 
     std::vector<Member> members;
     for (const net::Member& message : messages) {
       Member member = from_message(message);
-      // The client that has requested the change of the members does not know the data directories
-      // of the current members, so this node fills them in.
+      // Clients do not know the directory ids of the current members, so fill them in here.
       const Member* current = node_->raft().members().find(member.id);
       if (current != nullptr && member.directory_id == 0) {
         member.directory_id = current->directory_id;
@@ -655,8 +650,8 @@ void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
   // Keep running if a peer does not host this group. This is normal while an operator adds the
   // group to a cluster, because the nodes are restarted one after the other.
   if (refusal == net::REFUSAL_GROUP && !is_alone()) return;
-  // A node that joined the group later keeps running when it is refused. Such refusals are normal,
-  // because each peer refuses the node until it has learned that the node was added.
+  // If this node was started with --join, keep running. It is normal that peers refuse such a node
+  // until they learn that it was added to the group.
   if (node_file_.voters().empty()) return;
   const bool other_directory = refusal == net::REFUSAL_OTHER_DIRECTORY;
   const bool by_most = 2 * transport_->refusing_count() > options_.members.size() - 1;
@@ -720,9 +715,9 @@ void HostedGroup::on_status_request(net::Status& status) {
     out.clear_directory_id();
   }
   status.set_changing_members(raft.is_changing_members());
-  // Report the directory id only while this node waits to be added to the group. Ask the file NODE
-  // as well as Raft: after a restart, Raft has forgotten which entries are committed, so
-  // has_joined() can be false for a node that was added long ago.
+  // Report the directory id only while this node waits to be added to the group. has_joined() alone
+  // is not enough to tell this: it can be false just after a restart, even for a node that was
+  // added long ago. So check the file NODE, too.
   if (!raft.has_joined() && node_file_.waits()) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());

@@ -1,7 +1,8 @@
-// HostedGroup: everything that a process has for one of its groups: the data directory, the log,
-// the state machine and the front ends. The class Node (core/node/node.h) contains the logic, and
-// also runs in the simulator. HostedGroup connects it with the real clock, network and disk. Server
-// (net/server/server.h) runs all groups of the process in one event loop.
+// HostedGroup: one Raft group in a server process, with its data directory, log and state machine.
+//
+// The logic is in the class Node (core/node/node.h), which also runs in the simulator. HostedGroup
+// connects a Node to the real clock, network and disk. Server (net/server/server.h) runs all groups
+// of the process in one event loop.
 #pragma once
 
 #include <cstdint>
@@ -58,21 +59,20 @@ class HostedGroup final : private Clock,
   std::string start_redis();
   std::string start_records();
   std::string start_node();
-  // Cleans up after the process has failed to start. If this was the node's first start, deletes
-  // the new file NODE where that is safe, so that the operator can try again with other options.
+  // Cleans up after a failed start. If it was the node's first start, the new file NODE is normally
+  // deleted, so that the operator can try again with other options.
   void undo_first_start();
 
-  // Returns the latest time at which the event loop must wake up for this group. Pass false for
-  // `hears_clients` while the server pauses reading from clients. The deadlines of the Redis and
-  // HTTP servers are then ignored.
+  // Returns the time by which the event loop must wake up for this group. `hears_clients` is false
+  // while the server has paused reading from clients. In that case, the deadlines of the Redis and
+  // HTTP servers are ignored.
   Time deadline(bool hears_clients) const;
   // Lets the node execute a step if it has something to do. `had_events` says whether the event
   // loop has had any event, for this group or for another one.
   void begin_turn(Time at, bool had_events);
-  // Call this at the end of each iteration of the event loop, after Port::flush(). Sends the
-  // replies to Redis and HTTP clients, and tells `batching_` what has happened in the iteration.
-  // `heard_clients` is true if the server has read from clients. `answered` is the result of
-  // Port::flush(): the number of incoming connections on which it had something to send.
+  // Sends the replies to Redis and HTTP clients, and tells `batching_` what has happened in this
+  // iteration of the event loop. Must be called after Port::flush(), with its result as `answered`.
+  // `heard_clients` is false if the server had paused reading from clients.
   void end_turn(Time at, bool heard_clients, size_t answered);
   Time deaf_until() const { return batching_.deaf_until(); }
   // Returns why the group cannot continue, or an empty string. After a failure, the queued messages
@@ -169,8 +169,8 @@ class HostedGroup final : private Clock,
   size_t forwarded_answer_count_ = 0;
   std::unique_ptr<RedisServer> redis_;  // null: not started yet, or Redis clients are not served
   std::unique_ptr<RecordsServer> records_;  // null: not started yet, or no records are served
-  // One object for each additional protocol that clients can use, such as that of Redis. The event
-  // loop treats all of them alike.
+  // The Redis and HTTP servers of this group, as far as it has them. This list lets the event loop
+  // treat them alike.
   std::vector<FrontEnd*> front_ends_;
   Metrics metrics_;
 };

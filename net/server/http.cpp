@@ -164,9 +164,9 @@ class HttpServer::Client final : private Watcher {
       return end();
     }
     answer_ = {};
-    // If `received_` already holds the client's next request, on_ready() must be called again,
-    // although no more input may ever arrive. To get this call, wait for the socket to be writable,
-    // which it normally is at once.
+    // If the client's next request is already in `received_`, waiting for more input could take
+    // forever. Wait for the socket to be writable instead. It normally is, so on_ready() is called
+    // at once and handles the request.
     watch(received_.empty() ? EPOLLIN : EPOLLOUT);
   }
 

@@ -22,9 +22,9 @@
 namespace tally {
 
 struct HttpConfig {
-  // The maximum number of open connections. If another client connects at this limit, the server
-  // makes room: among the connections of the IP address that has the most, it closes the one that
-  // has been silent longest.
+  // The maximum number of open connections. At this limit, the server makes room for a new client:
+  // it finds the IP address with the most connections, and closes the one that has been idle
+  // longest.
   size_t connection_count_max = 64;
   // This node's TLS certificate. The object must outlive the server. If null, the server does not
   // support TLS. Otherwise, clients must use TLS, and need a certificate.
@@ -41,10 +41,11 @@ struct HttpRequest {
   Permission permission = Permission::kAdminister;
 };
 
-// Parses the first request in `bytes` into `request`, leaving `request.permission` unchanged.
-// Returns 200 on success, 0 if the request is not complete yet, and otherwise the HTTP status code
-// of the error. Sets `size` to the length of the request in bytes, and `keeps` to whether the
-// client wants to keep the connection open.
+// Parses the first request in `bytes` into `request`. Returns 200 on success, 0 if the request is
+// not complete yet, and otherwise the HTTP status code of the error.
+//
+// Sets `size` to the length of the request in bytes. Sets `keeps` to true if the client wants to
+// keep the connection open. Does not change `request.permission`.
 int parse_http_request(std::string_view bytes, HttpRequest& request, size_t& size, bool& keeps);
 
 class HttpServer {

@@ -45,10 +45,9 @@ class LatencyHistogram {
 
 class Metrics {
  public:
-  // Must be called for each request that arrives. `of_client` is true if the request comes directly
-  // from a client, and false if another node has forwarded it. `now` is a function that returns the
-  // current time. To save time, it is called only once for all requests that arrive between two
-  // steps of the node.
+  // Must be called for each request that arrives. `of_client` is false if another node has
+  // forwarded the request. `now` is a function that reads the clock. To save time, it is called
+  // only for the first request after each step of the node.
   template <class Clock>
   void on_request(bool of_client, const Clock& now) {
     request_count_ += of_client;
@@ -60,8 +59,8 @@ class Metrics {
   // Must be called after the answers of the last step were sent. Records how long the answered
   // commands took.
   void on_flushed(Time now) { advance(replied_, applied_index_, now); }
-  // Returns true if there are applied commands whose latency on_flushed() has yet to record. If it
-  // returns false, the caller can skip on_flushed().
+  // Returns true if on_flushed() has any latencies to record. Otherwise, the caller can skip that
+  // call.
   bool expects_flush() const {
     return !replied_.waiting.empty() && replied_.waiting.front().last <= applied_index_;
   }
@@ -97,9 +96,8 @@ class Metrics {
     LatencyHistogram latency;   // for each command: the time from the proposal to this stage
     std::deque<Batch> waiting;  // batches that have not reached this stage yet, oldest first
   };
-  // Records that all log entries up to `index` have reached `stage`, for example that they are now
-  // committed. Adds the time that they took to the stage's histogram, and removes their batches
-  // from `stage.waiting`.
+  // Records that all log entries up to `index` have reached `stage`, such as "committed". Adds the
+  // time that they took to the stage's histogram.
   static void advance(Stage& stage, LogIndex index, Time now);
   std::vector<prometheus::MetricFamily> collect(const net::Status& status) const;
   std::array<Stage*, 5> stages() {

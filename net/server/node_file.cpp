@@ -35,14 +35,12 @@ constexpr std::string_view kChecksumPrefix = "# checksum ";
 constexpr std::string_view kRemedy =
     "It says whose data directory this is. Bring it back from any copy of this directory";
 
-// When a node tells its peers how far its log has grown, it signs the number, so that they cannot
-// later claim a different one (see prove_batch()). This is the size of the signature. It is the
-// first half of an HMAC-SHA256, which is still too long to guess.
+// The size of the signatures that prove_batch() creates. A signature is the first half of an
+// HMAC-SHA256, which is still too long to guess.
 constexpr size_t kProofBytes = 16;
-// When a node starts, its peers tell it how many batches its log once had. The node normally
-// verifies this number with the secret key in its file NODE, but a file from an older release has
-// no key. The node then accepts any number that is at most this far above its own. No real log
-// grows by so many batches.
+// Peers remind a starting node how many batches its log once had. If the node has no key to verify
+// this number, it believes the number only if it exceeds its own by at most this much. No real log
+// grows by so many batches. (Only a file NODE from an older release has no key.)
 constexpr uint64_t kUnprovenBatchesMax = uint64_t{1} << 48;
 
 // Returns a new secret key for the file.
@@ -122,8 +120,8 @@ std::string NodeFile::load(const std::string& directory) {
   const size_t end = text.rfind(kChecksumPrefix);
   const bool has_checksum = end != std::string::npos;
   const bool intact = has_checksum && text.substr(end) == checksum_line(text.substr(0, end));
-  // If another release wrote the file in a different format, tell the user so, instead of calling
-  // the file damaged. A missing checksum is no sign of damage here, because old formats had none.
+  // If the file has another release's format, say so instead of calling it damaged. Old formats
+  // have no checksum, so the checksum may be missing here.
   if (parsed && content.version() != kVersion && (intact || !has_checksum)) {
     return fmt::format("{}: format {}, this program reads {}; run the release that wrote it", path,
                        content.version(), kVersion);
@@ -327,8 +325,8 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
 std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
-  // The file NODE knows only about committed changes of the members, so the log may name further
-  // nodes. Mark these as left behind, too.
+  // Also exclude the members that are named in the log. The file NODE may not know all of them,
+  // because it records only committed changes of the members.
   for (const Member& member : members) {
     const bool is_other = member.id != self.id && member.directory_id != 0;
     if (is_other) content.add_left_behind(member.directory_id);

@@ -39,9 +39,9 @@ Member from_message(const net::Member& message);
 
 // Returns true if `directory` contains a file NODE.
 bool has_node_file(const std::string& directory);
-// Returns the directory that holds the files of `group`. Normally, this is `data`. But a process
-// that hosts several groups, or once did, keeps each group in a subdirectory `data`/`group`. That
-// subdirectory is returned if it contains a file named NODE and `data` does not.
+// Returns the directory that holds the files of `group`. This is `data`, unless the file NODE
+// exists only in the subdirectory `data`/`group`. Such subdirectories are created by a process that
+// hosts several groups.
 std::string find_group_directory(const std::string& data, const std::string& group);
 
 class NodeFile {
@@ -64,9 +64,8 @@ class NodeFile {
   // Checks that this data directory belongs to the node `identity`. Returns an empty string if so,
   // and otherwise an error message.
   //
-  // Also checks that `voters`, the node ids in --peers, are the same as at the first start. With
-  // different lists, two parts of the cluster could each elect a leader. This check is skipped once
-  // the members of the group have changed.
+  // If the group still has its original members, the node ids in --peers (`voters`) must also be
+  // the same as at the first start. Nodes with different lists could elect two leaders.
   std::string check(const Identity& identity, const std::vector<uint64_t>& voters) const;
   // Returns the identity of the node to which the data directory belongs: its cluster, its group,
   // its id, and the id of the directory.
@@ -93,77 +92,74 @@ class NodeFile {
   // REQUIRES: the list is committed, because the file cannot go back to an earlier list.
   std::string store_members(const MemberList& list);
 
-  // Returns how far this node's log is known to have grown, as the number of its newest batch of
-  // entries. If the log on disk is shorter, it has lost entries. Returns 0 if nothing was ever
-  // written to the log.
+  // Returns the number of the newest batch that this node is known to have written to its log, or 0
+  // if it has written none. If the log on disk ends before this batch, it has lost entries.
   uint64_t batch() const { return content_.batch(); }
-  // Records that this node has written batch number `batch` to its log. The first time, the number
-  // is saved to disk at once, so that after a crash the node knows that an empty log means lost
-  // data. Later numbers are saved only by store_batches(). Returns an error message, or an empty
-  // string on success.
+  // Records that this node has written batch number `batch` to its log. Returns an empty string on
+  // success, and otherwise an error message.
+  //
+  // The very first batch number is saved to disk at once. If the node later finds its log empty, it
+  // then knows that it has lost data. store_batches() saves all later numbers.
   std::string see_batch(uint64_t batch);
-  // How far a peer's log had grown at its last report. When the peer restarts, this node sends the
-  // report back, so that the peer notices if its log has become shorter. `number` is the peer's
-  // newest batch of entries. `proof` lets the peer check that this node has not made the number up.
+  // The log length that a peer last reported. `number` is the number of the peer's latest write to
+  // its log, and `proof` is the peer's signature for that number. This node sends both back when
+  // the peer reconnects, so that the peer notices if it has lost log entries.
   struct PeerBatch {
     uint64_t number = 0;  // 0: no number is known
     std::string proof;
   };
-  // Returns how far the log of the peer with this data directory had grown, according to the peer's
-  // last report. When the peer restarts, this node sends the report back, so that the peer can tell
-  // whether it has lost log entries.
+  // Returns the log length that a peer last reported. The peer is identified by the id of its data
+  // directory. This node sends the length back when the peer reconnects, so that the peer notices
+  // if it has lost log entries.
   PeerBatch peer_batch(uint64_t directory_id) const;
-  // Remembers how far a peer's log has grown, as the peer has just reported in `batch`. The peer is
-  // identified by the id of its data directory. Does nothing if no known peer has this id.
+  // Remembers the log length that a peer has just reported. `directory_id` identifies the peer.
+  // Does nothing if the peer is unknown.
   void see_peer_batch(uint64_t directory_id, const PeerBatch& batch);
-  // Saves in the file how far this node's log and the logs of its peers have grown, as far as this
-  // node knows. Returns an empty string on success, and otherwise an error message.
+  // Saves the latest known lengths of this node's log and of its peers' logs in the file. Returns
+  // an empty string on success, and otherwise an error message.
   std::string store_batches();
-  // Does the same as store_batches(), but on another thread, so that a slow disk does not stop the
-  // node. Does nothing if the last such write is still under way. Returns an error message if that
-  // write has failed, and otherwise an empty string.
+  // Starts to do the work of store_batches() in the background, so that a slow disk does not block
+  // the node. Does nothing if the previous background write is still running. Returns an error
+  // message if the previous write has failed, and otherwise an empty string.
   std::string begin_storing_batches();
 
-  // Returns a signature for the batch number `batch`, which only this node can create and check.
-  // The node tells its peers how far its log has grown by sending them the number with this
-  // signature. When a peer later sends both back, the signature proves that the peer has not made
-  // the number up.
+  // Signs `batch`, the number of the latest write to this node's log, with this node's secret key.
+  // The node sends the number and the signature to its peers. When a peer later sends them back,
+  // the signature proves that the number is genuine.
   // REQUIRES: exists()
   std::string prove_batch(uint64_t batch) const;
-  // Checks that a peer has not made up the batch number `batch`, which says how far this node's log
-  // once reached. Returns true if `proof` is the signature that prove_batch() creates for this
-  // number.
+  // Returns true if `proof` is this node's own signature for `batch` (see prove_batch()). This
+  // shows that the peer who sent the number has not made it up.
   //
-  // If the file had no secret key when it was loaded, signatures cannot be checked. The function
-  // then accepts any plausible number (see `new_key_`).
+  // If the file NODE had no key when it was loaded, any plausible number is accepted (see
+  // `new_key_`).
   // REQUIRES: exists()
   bool is_proven(uint64_t batch, std::string_view proof) const;
 
-  // Returns the id of the data directory of `peer`, from the newest committed list of members or
-  // from the first contact. Returns 0 if this node does not know the directory.
+  // Returns the id that the data directory of `peer` is expected to have, or 0 if it is not known.
+  // This node learns the id when it first meets the peer, or from a committed list of members.
   uint64_t peer_directory_id(NodeId peer) const;
   // Returns true if this node was added to a group that already existed.
   bool was_added() const { return content_.voters().empty(); }
   // Returns true if this node was started with --join and still waits to become a voter, according
   // to the list of members in the file.
   bool waits() const;
-  // Returns true if this node may accept a connection with `peer`, whose data directory has the id
-  // `directory_id`. An unexpected id means that the peer has lost its data, and may have forgotten
-  // its votes. `peer_was_added` is true if the peer is not one of the group's original members. For
-  // the exact rules, see accepts_directory() in core/raft/members.h.
+  // Returns true if this node may accept `peer` with the data directory `directory_id`. A peer with
+  // an unexpected directory is refused, because it has lost its data and may have forgotten its
+  // votes. `peer_was_added` is true if the peer joined the group later. accepts_directory() in
+  // core/raft/members.h has the exact rules.
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
-  // Stores the id of the data directory of `peer`, unless it is known already. Call this after
-  // accepting a connection with the peer. Returns an empty string on success, and otherwise an
-  // error message.
+  // Stores the id of the data directory of `peer`, unless it is already known. Call this after
+  // accepting the peer. Returns an empty string on success, and otherwise an error message.
   //
-  // If the peer was added to an existing group (`peer_was_added`), nothing is stored, because the
-  // list of members already contains its directory id.
+  // Does nothing for a peer that joined the group later (`peer_was_added`), because its id comes
+  // from the list of members.
   std::string remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);
 
-  // Rewrites the file for a new group whose only member is this node, `self`. `tallyctl
-  // unsafe-recover` does this after most nodes were lost. `members` is the old group, according to
-  // the log. The file records the directory ids of all other nodes, so that this node refuses them
-  // if they come back. Returns an empty string on success, and otherwise an error message.
+  // Rewrites the file so that this node, `self`, is the only member of its group. `tallyctl
+  // unsafe-recover` does this after most nodes were lost. From then on, this node refuses all other
+  // old members if they come back. `members` lists the old members according to the log. Returns an
+  // empty string on success, and otherwise an error message.
   std::string leave_others(const Member& self, const std::vector<Member>& members);
   // Returns true if leave_others() has excluded the node with this data directory from the group.
   bool has_left(uint64_t directory_id) const;
@@ -174,14 +170,14 @@ class NodeFile {
   const net::NodeFile::Peer* find_peer(NodeId peer) const;
 
   std::string directory_;
-  // The content of the file, kept in memory. The fields that say how far each node's log has grown
-  // may be newer here than on disk, because store_batches() saves them only from time to time.
+  // The content of the file, kept in memory. Its log lengths may be newer than those on disk,
+  // because store_batches() saves them only from time to time.
   net::NodeFile content_;
-  // A newly generated key for signing batch numbers. It is set only if the file NODE had no key,
-  // because an older release wrote the file. store_batches() saves the new key.
+  // A new key for signing batch numbers, generated because the file NODE came from an older release
+  // and had no key. Otherwise empty. store_batches() saves the key.
   //
-  // While `new_key_` is set, is_proven() does not check signatures. The peers may still hold batch
-  // numbers that this node signed with an earlier key, and that key is lost.
+  // While this is set, is_proven() does not check signatures, because the peers cannot yet be
+  // expected to hold signatures made with the new key.
   std::string new_key_;
   std::future<std::string> storing_;  // the result of the last begin_storing_batches()
 };

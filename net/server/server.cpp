@@ -18,11 +18,11 @@
 namespace tally {
 namespace {
 
-// When a node starts, it waits up to this long for its peers, because they may know that its disk
-// was wiped or that its data directory is an old copy.
+// A starting node waits up to this long for answers from its peers. They can tell it if its disk
+// was wiped or restored from an old backup.
 constexpr Duration kAskPeersMax = std::chrono::seconds(2);
-// If a disk sync blocks the event loop for long, a second thread takes over the loop, so that
-// heartbeats are not delayed. This happens after one to two times this duration.
+// If a disk sync blocks the event loop for longer than this, a second thread soon takes over the
+// loop, so that heartbeats are not delayed.
 constexpr Duration kSyncPatience = std::chrono::milliseconds(10);
 // If a sync on the thread of the event loop takes longer than this, the disk is considered slow.
 // Worker threads then execute all syncs for some time.
@@ -155,11 +155,10 @@ std::string Server::start() {
 }
 
 // Loads the TLS certificates, if the node uses TLS. Returns an error message if other computers
-// could connect without TLS, unless the option --insecure allows this.
+// could connect without TLS, unless --insecure allows this.
 //
-// The monitoring port (--metrics-listen) is not checked, because it is read-only and shows only
-// numbers and node ids. So users can monitor a node from another computer without --insecure, which
-// would also expose all other ports.
+// The monitoring port (--metrics-listen) is exempt, because it is read-only and shows only numbers
+// and node ids. So remote monitoring does not need --insecure.
 std::string Server::secure_ports() {
   if (!options_.tls.empty()) {
     credentials_ = std::make_unique<TlsCredentials>(options_.tls, options_.cluster, options_.id);
@@ -216,9 +215,9 @@ std::string Server::create_groups() {
     groups_.push_back(std::make_unique<HostedGroup>(process, option.name, directory,
                                                     make_machine(option.kind, machine_)));
     HostedGroup* group = groups_.back().get();
-    // Redis clients use the group that --redis-group names, and HTTP clients the one that
-    // --http-group names. Simply taking any group that stores counters would be unsafe: a change of
-    // --groups could then silently send increments to another group.
+    // Redis and HTTP clients use only the groups named by --redis-group and --http-group. If the
+    // server picked a suitable group itself, a change of --groups could silently send increments to
+    // a different group.
     const auto is_chosen = [&](const std::string& name) {
       return options_.groups.empty() || option.name == name;
     };
@@ -279,9 +278,9 @@ std::string Server::listen() {
   return error.empty() ? error : "--metrics-listen: " + error;
 }
 
-// Waits until this node has tried to connect to every peer, but for at most kAskPeersMax. If a peer
-// knows that this node's disk was wiped or that its data directory is an old copy, the connection
-// attempt reveals this. Returns an empty string, or the reason why this node must not start.
+// Tries to connect to every peer before the node starts, for at most kAskPeersMax. The peers'
+// answers reveal whether this node's disk was wiped or restored from an old backup. Returns an
+// empty string, or the reason why this node must not start.
 std::string Server::ask_peers() {
   const Time until = monotonic_now() + kAskPeersMax;
   for (;;) {
@@ -301,8 +300,8 @@ std::string Server::ask_peers() {
 }
 
 std::string Server::start_nodes() {
-  // Start the servers for other protocols before creating the logs. If a port is already in use,
-  // the start fails without having written anything to a log.
+  // Open the Redis and HTTP ports before creating the logs. If one of the ports is already in use,
+  // the start then fails before anything is written to a log.
   std::string error;
   if (redis_group_ != nullptr) error = redis_group_->start_redis();
   if (error.empty() && http_group_ != nullptr) error = http_group_->start_records();
@@ -336,9 +335,9 @@ bool Server::turn() {
   return sync();
 }
 
-// The server sometimes pauses reading from clients, so that their requests form a larger batch
-// (net/server/batching.h). Returns when this pause ends. Each group asks for its own end time, and
-// the earliest one wins, so that no group delays the clients of another.
+// Returns the time until which the server pauses reading from clients, in order to collect a larger
+// batch (net/server/batching.h). With several groups, the shortest pause applies, so that no group
+// delays the clients of another.
 Time Server::deaf_until() const {
   Time until = kNever;
   for (const auto& group : groups_) until = std::min(until, group->deaf_until());
@@ -349,10 +348,11 @@ Time Server::deaf_until() const {
 // While the server pauses reading from clients, it is `loop_`, which leaves out their sockets.
 Loop& Server::attended() { return monotonic_now() < deaf_until() ? loop_ : clients_loop_; }
 
-// Starts the disk syncs that the groups have asked for. Worker threads normally execute them. But
-// if the event loop is idle and the disk has been fast recently, this thread executes one sync
-// itself, which saves two context switches. Returns false if that sync took so long that another
-// thread has taken over the event loop.
+// Starts the disk syncs that the groups have asked for. Returns false if another thread has taken
+// over the event loop in the meantime.
+//
+// Worker threads normally execute the syncs. But if the event loop is idle and the disk is fast,
+// this thread executes one sync itself, which saves two context switches.
 bool Server::sync() {
   // Several groups may have a sync waiting, but this thread can execute only one. Keep the last
   // one, and pass the others to worker threads.
@@ -368,10 +368,9 @@ bool Server::sync() {
     disk->release_sync();
     return true;
   }
-  // After a slow sync, the event loop leaves all syncs to worker threads for a while. Assume that
-  // this sync will be slow, and correct that below if it was not. The other way round would not
-  // work: if the sync hangs, another thread takes over the event loop, and the rest of this
-  // function is skipped.
+  // Assume for now that this sync will be slow, so that worker threads get the next syncs. The time
+  // is corrected after the sync. It must be set in advance, because if the sync hangs, another
+  // thread takes over the event loop and the correction never runs.
   sync_here_from_ = begun + kSlowSyncFactor * 2 * kSyncPatience;
   if (!disk->sync_here(loop_threads_)) return false;
   const Duration took = monotonic_now() - begun;

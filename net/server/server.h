@@ -29,8 +29,8 @@ class Server final : private Watcher {
   // empty string on success. If the options are not valid, returns an error message.
   using Reload = std::function<std::string(ServerOptions&)>;
 
-  // `machine` is the default state machine: a group uses it unless the options say that the group
-  // stores something else. It must outlive this object.
+  // `machine` is the state machine for all groups for which the options name no other one. It must
+  // outlive this object.
   Server(const ServerOptions& options, const StateMachine& machine, Reload reload);
   ~Server() override;
 

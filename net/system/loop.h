@@ -62,9 +62,9 @@ class Loop final : private Watcher {
   // does this.
   bool has_ready() const;
 
-  // Makes this loop also watch all file descriptors of the loop `inner`. A turn() of this loop then
-  // serves the descriptors of both loops, while `inner.turn()` still serves only its own. `inner`
-  // must outlive this loop.
+  // Nests the loop `inner` in this loop. turn() on this loop then handles the file descriptors of
+  // both loops. turn() on `inner` still handles only those of `inner`. `inner` must outlive this
+  // loop.
   void nest(Loop& inner) { watch(inner.epoll_, EPOLLIN, inner); }
 
  private:

@@ -28,12 +28,11 @@ void LoopThreads::drive(const std::function<bool()>& turn) {
   }
 }
 
-// The idle thread calls this to watch the thread that runs the event loop. It waits for the time
-// `patience_`, and then looks at what the other thread has done:
-// - If that thread was stuck in one blocking call all the time, the idle thread takes over the
-//   loop.
-// - If it made no blocking call, the idle thread sleeps until one begins. This avoids needless
-//   wake-ups in a quiet process.
+// Runs on the idle thread. Waits for `patience_`, and then checks on the thread that runs the event
+// loop:
+// - If that thread was in the same blocking call all the time, this thread takes over the loop.
+// - If that thread made no blocking call, this thread sleeps until the next one begins, to avoid
+//   needless wake-ups.
 void LoopThreads::stand_by(std::unique_lock<std::mutex>& lock) {
   standing_by_ = true;
   const uint64_t before = away_count_;

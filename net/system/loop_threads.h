@@ -22,18 +22,18 @@ namespace tally {
 
 class LoopThreads {
  public:
-  // `patience` is how long a blocking call may hold up the event loop. If the call has not returned
-  // after one to two times `patience`, the second thread takes over the loop.
+  // If a blocking call holds up the event loop for longer than `patience`, the second thread may
+  // take over the loop. It does so after twice that time at the latest.
   explicit LoopThreads(Duration patience) : patience_(patience) {}
 
-  // Calls `turn`, which is one iteration of the event loop, until it returns false. The calls come
-  // from this thread or from a second thread, which run() starts, but never from both at the same
-  // time. run() returns when both threads have finished, including any blocking call.
+  // Runs the event loop: calls `turn` repeatedly until it returns false. run() starts a second
+  // thread, and either thread may make these calls, but never both at once. Returns when both
+  // threads have finished.
   void run(const std::function<bool()>& turn);
 
-  // Executes the blocking function `block` on the current thread. Returns true if this thread still
-  // runs the event loop afterwards. Returns false if the other thread has taken over the loop. The
-  // caller must then return from `turn` without accessing any data of the loop.
+  // Calls the blocking function `block` on this thread. If the call takes too long, the other
+  // thread takes over the event loop, and this function returns false. The caller must then return
+  // from `turn` without accessing any data of the loop.
   // REQUIRES: called within `turn`, and may_block() returns true.
   bool block(const std::function<void()>& block);
   // Returns true if the other thread is ready to take over the event loop. If it is not, a blocking

@@ -39,10 +39,11 @@ DiskStatus status_of(int error) {
 
 DiskStatus status_of_call(int result) { return result == 0 ? DiskStatus::kOk : status_of(errno); }
 
-// Tells the kernel to start writing a part of the file to the disk, but does not wait until it is
-// written. If the disk fails later, the next sync of the file reports the error. But if this system
-// call itself fails, the error must be reported now: the kernel may have discarded the data, and
-// the next sync would not report this.
+// Tells the kernel to start writing a part of the file to the disk, without waiting for the write
+// to finish.
+//
+// The caller must not ignore an error of this function. The kernel may have discarded the data, and
+// the next sync would not report the error again.
 DiskStatus begin_writeback(int fd, uint64_t offset, size_t length) {
   const int result = sync_file_range(fd, static_cast<off_t>(offset), static_cast<off_t>(length),
                                      SYNC_FILE_RANGE_WRITE);
@@ -345,9 +346,10 @@ void PosixDisk::work() {
   }
 }
 
-// Marks `call` as done, and adds its result to done_. The mutex must stay locked during both steps.
-// Otherwise, a later operation on the same file could finish between them, and its result would be
-// reported first. If `tell` is true, wakes the event loop.
+// Marks `call` as done, and adds its result to done_. If `tell` is true, also wakes the event loop.
+//
+// Both changes happen under one lock. Otherwise, the next operation on the same file could finish
+// in between, and be reported first.
 void PosixDisk::finish(Call& call, DiskStatus status, bool tell) {
   bool more = false;
   {
@@ -364,9 +366,9 @@ void PosixDisk::finish(Call& call, DiskStatus status, bool tell) {
   if (more) work_.notify_one();
 }
 
-// Returns the first operation that can be started now, or null if there is none. An operation must
-// wait for all earlier operations on the same file. An operation that creates, renames or removes a
-// file, or syncs the directory, must also wait for all earlier operations of these four kinds.
+// Returns the first operation that can start now, or null if there is none. Operations on the same
+// file must run in order. So must all operations on the directory: creating, renaming or removing a
+// file, and syncing the directory.
 // REQUIRES: mutex_ is locked.
 PosixDisk::Call* PosixDisk::next_call() {
   const auto changes_names = [](const Call& call) {

@@ -98,13 +98,13 @@ class PosixDisk final : public Disk, private Watcher {
   // Lets a worker thread execute the sync that is being held back.
   // REQUIRES: has_held_sync().
   void release_sync();
-  // Executes the postponed sync (see hold_syncs()) directly on the event loop's thread, and blocks
-  // until it is done. The next deliver() reports its completion. If the sync takes too long, a
-  // standby thread takes over the event loop, and this function returns false.
+  // Executes the sync that is being held back (see hold_syncs()) on the calling thread, and blocks
+  // until it is done. The next deliver() reports its completion. Returns false if the sync took so
+  // long that another thread has taken over the event loop.
   // REQUIRES: has_held_sync() and threads.may_block(). The calling thread runs the event loop.
   bool sync_here(LoopThreads& threads);
-  // Returns true if an operation was completed on the thread of the event loop, but was not
-  // reported yet. The event loop does not wake up for it, so the caller must call deliver().
+  // Returns true if the caller must call deliver(). This is the case after an operation has
+  // completed on the event loop's own thread, because such an operation does not wake the loop.
   bool has_news() const { return has_news_; }
 
   // The number of operations whose completion was not reported yet.
@@ -169,9 +169,9 @@ class PosixDisk final : public Disk, private Watcher {
 
   std::mutex mutex_;  // protects the members from here to descriptors_
   std::condition_variable work_;
-  // All operations in the order in which they were requested. A completed operation is removed when
-  // all operations before it are complete. The container must be a deque: worker threads hold
-  // pointers to its elements, and these must stay valid when others are added or removed.
+  // The operations in the order in which they were requested. Completed ones are removed only from
+  // the front. This must be a deque, because worker threads hold pointers to its elements while
+  // others are added or removed.
   std::deque<Call> calls_;
   std::vector<Done> done_;  // completed operations that deliver() must report
   bool told_ = false;       // the event loop was already woken for the elements of done_

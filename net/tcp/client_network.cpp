@@ -48,12 +48,10 @@ size_t ClientNetwork::index_of(NodeId node) const {
 }
 
 // Returns the link to the node `to`, and starts to connect if necessary. Returns null if it cannot
-// connect now, for example because the last attempt has just failed. The caller must then drop its
-// message.
+// connect now. The caller must then drop its message.
 //
-// After such a failure, the function keeps returning null until the next flush(). That call tells
-// the owner that none of its requests have reached the node, so no request may get through before
-// then.
+// After a failure, the result stays null until the next flush(). flush() will tell the owner that
+// none of its requests reached the node, and this must still be true by then.
 ClientNetwork::Link* ClientNetwork::open_link(NodeId to) {
   Link& link = links_[index_of(to)];
   if (link.broken) return nullptr;

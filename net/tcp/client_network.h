@@ -29,12 +29,11 @@ class ClientNetworkOwner {
  public:
   virtual ~ClientNetworkOwner() = default;
   virtual void on_response(NodeId from, const ClientResponse& response) = 0;
-  // Called when the connection to `node` has broken or could not be opened. The node's unanswered
-  // requests will never be answered.
-  // - `why` is an error message for people. It is empty if no new attempt to connect was made since
-  //   the last failure.
-  // - `maybe_arrived` is true if the node may have executed some of these requests. It is false if
-  //   the node had not accepted the handshake, and so has executed none.
+  // Called when the connection to `node` has broken or could not be opened. Requests that are still
+  // waiting for this node will never be answered.
+  // - `why` explains the failure to the user. It is empty if the client has not tried to connect
+  //   again since the last failure.
+  // - `maybe_arrived` is true if the node may have executed some of these requests.
   virtual void on_node_broken(NodeId node, const std::string& why, bool maybe_arrived) = 0;
   // Called for every net frame (net/tcp/frame.h) that a node sends, except the answer to the
   // handshake.
@@ -70,9 +69,9 @@ class ClientNetwork final : private ConnectionOwner {
   // Returns an error message for people that says what is wrong with the connection to `node`.
   // Returns an empty string if the node has accepted the handshake.
   std::string describe(NodeId node) const;
-  // Returns true if `node` has refused the last handshake for a reason that will not go away, such
-  // as a wrong cluster name, protocol version or certificate. Always returns false once any node
-  // has accepted a handshake.
+  // Returns true if `node` has refused the last handshake for a lasting reason, such as a wrong
+  // cluster name or certificate. Once any node has accepted this client, the result is false for
+  // all nodes.
   bool is_refused_by(NodeId node) const;
   // Returns the number of nodes for which is_refused_by() is true.
   size_t refusal_count() const;

@@ -40,10 +40,9 @@ ClientSlots::Room ClientSlots::find_room(Origin origin) const {
       std::max_element(holders_.begin(), holders_.end(), [](const auto& a, const auto& b) {
         return a.second.connections.size() < b.second.connections.size();
       });
-  // There is no room for another connection, so close one from the IP address that has the most.
-  // But do this only if that address has at least two more connections than the new client's
-  // address. With 5 against 4, for example, the two addresses could take a connection from each
-  // other forever.
+  // There is no room, so close a connection of the IP address that has the most. That address must
+  // have at least two connections more than the new client's address. Otherwise, two addresses with
+  // 5 and 4 connections could keep taking a connection from each other.
   if (most == holders_.end() || most->second.connections.size() < own_count + 2) return {};
   return {.found = true, .displaced = most->second.connections.front()};
 }

@@ -27,8 +27,8 @@ class ClientSlots {
   };
 
  public:
-  // A connection's place among the limited number of connections that are allowed. The owner keeps
-  // one Slot with each client connection, and passes it to enter(), touch() and leave().
+  // A connection's entry in ClientSlots. The caller keeps one Slot for each client connection, and
+  // passes it to enter(), touch() and leave().
   struct Slot {
     Holder* holder = nullptr;  // null: the connection has no slot
     std::list<uint64_t>::iterator position;
@@ -48,10 +48,10 @@ class ClientSlots {
       : count_max_(count_max), per_origin_max_(per_origin_max) {}
 
   Room find_room(Origin origin) const;
-  // Admits a new connection, and records its place in `slot`. `connection` is a number by which the
-  // owner identifies it.
-  // REQUIRES: find_room(origin) has found room, and leave() was called for the connection that it
-  // returned in `displaced`, if any.
+  // Gives a slot to a new connection, and stores it in `slot`. `connection` is the caller's id for
+  // the connection.
+  // REQUIRES: find_room(origin) has found room. If it named a connection to close, leave() was
+  // called for that connection.
   void enter(uint64_t connection, Origin origin, Slot& slot);
   // Records that the connection was active just now.
   void touch(const Slot& slot);

@@ -329,9 +329,9 @@ bool Connection::flush() {
     want(EPOLLIN);
     return true;
   }
-  // The sent bytes at the beginning of the buffer are no longer needed, but removing them moves all
-  // bytes after them. So remove them only when they fill more than half of the buffer. On average,
-  // each byte is then moved at most once.
+  // Remove the sent bytes only when they fill more than half of the buffer. Removing them moves all
+  // remaining bytes to the front, which would be too slow after every send. This way, each byte is
+  // moved at most once on average.
   if (out_begin_ > out_.size() / 2) {
     out_.erase(0, out_begin_);
     out_begin_ = 0;
@@ -389,8 +389,9 @@ void Connection::read_some() {
   const ssize_t received = stream_.receive(fd_, most, rest);
   const bool ended = received == 0 || (received < 0 && errno != EINTR && errno != EAGAIN);
   if (ended) return break_off(stream_.why_ended(received, "recv"));
-  // The TLS handshake has just been completed. The other side sends nothing before it has received
-  // our first message, so `rest` is empty.
+  // If the TLS handshake has just finished, report that the connection is established. No data is
+  // lost by returning here, because the other side sends none before it has received our first
+  // message.
   if (!connected_ && !stream_.is_shaking_hands()) return on_established();
   if (rest.empty()) return;
   const bool in_place = in_.empty();

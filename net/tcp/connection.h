@@ -160,9 +160,8 @@ class Connection final : private Watcher {
   bool accepts_all_groups_ = false;
   uint64_t frame_group_id_ = 0;
   int fd_ = -1;
-  // The address of the other side, for the limits per address. It is stored when the connection
-  // begins, because the operating system no longer knows the address after the other side has
-  // disconnected.
+  // The IP address of the other side. It is stored at the start, because the operating system no
+  // longer reports it after the other side has disconnected.
   Origin origin_;
   // While a connection to a host name is being opened: the IP addresses of this host name.
   // Otherwise null.
@@ -198,17 +197,16 @@ std::string parse_address(const std::string& address, std::string& host, std::st
 // name is looked up.
 int connect_to(const std::string& address, std::string& error);
 
-// Returns true if no other computer can connect to a socket that listens on `address`. This is the
-// case for a loopback address, such as 127.0.0.1. It is also the case if `address` is not valid or
-// cannot be looked up, because nothing can listen there. If `address` contains a host name, this
-// function may block for seconds.
+// Returns true if `address` cannot be reached from other computers, such as 127.0.0.1. Also returns
+// true for an invalid or unknown address, because nothing can listen there. May block for seconds
+// while it looks up a host name.
 bool is_loopback(const std::string& address);
 // Returns a non-blocking socket that listens on `address`. On failure, returns -1 and sets `error`.
 int listen_on(const std::string& address, std::string& error);
-// Sets the options of a TCP socket: small messages are sent without delay (TCP_NODELAY), and
-// keep-alive packets detect when the other computer has disappeared. If sent data is not
-// acknowledged within `unacknowledged_ms` milliseconds, the connection is closed. If this value is
-// 0, the default of the operating system applies.
+// Configures a TCP socket to send small messages without delay (TCP_NODELAY), and to detect a dead
+// connection with keep-alive packets. The connection is also closed if sent data is not
+// acknowledged within `unacknowledged_ms` milliseconds. 0 selects the system's default for this
+// time.
 void set_stream_options(int fd, int unacknowledged_ms);
 // Returns the local address of the socket `fd`, such as "127.0.0.1:41234".
 std::string local_address(int fd);

@@ -34,9 +34,9 @@ class HeldSessions {
   // new limit allows.
   void set_limit(uint64_t count_max) { count_max_ = count_max; }
 
-  // Must be called before a client with the address `origin` opens a session. Returns an empty
-  // string if the client may open the session, and otherwise an error message. After an empty
-  // string, answer() must be called as soon as it is known whether the session was opened.
+  // Checks whether a client at the address `origin` may open another session. Returns an error
+  // message if it may not. Otherwise, returns an empty string, and the caller must later report the
+  // result of the attempt with answer().
   std::string ask(Origin origin, Time now);
   // Must be called when a request to open a session has ended. `session` is the log entry that
   // opened the session, or 0 if no session was opened.

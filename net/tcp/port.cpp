@@ -10,24 +10,23 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// At least this many new connections may be waiting for their handshake at the same time. One more
-// may wait for each further client that the node has room for, so that many clients can connect at
-// once. If too many are waiting, the oldest one is closed.
+// Limits how many new connections may be waiting for their handshake. The limit is this number plus
+// the number of clients for which the node still has room, so that many clients can connect at
+// once. Above the limit, the oldest waiting connection is closed.
 constexpr size_t kStrangersMin = 128;
-// A new connection always gets at least this much time to send its handshake. After that, it may be
-// closed if too many other connections are waiting. Real clients need no more time, because they
-// send their handshake immediately.
+// A new connection has at least this much time to send its handshake, before the node may close it
+// to make room for others. This is enough for real clients, because they send their handshake
+// immediately.
 constexpr Duration kStrangerTimeMin = milliseconds(20);
-// How long the node stops accepting connections if too many are already waiting for their
-// handshake. Normally, it closes the oldest of them to make room. It pauses only if that connection
-// is younger than kStrangerTimeMin.
+// The node stops accepting connections for this long if too many are waiting for their handshake,
+// and none of them is old enough to be closed (see kStrangerTimeMin).
 constexpr Duration kRoomRetry = milliseconds(10);
 // In one iteration of the event loop, the node reads about this many bytes from all clients
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
 // Raft's heartbeats.
 constexpr size_t kClientsReadBytes = size_t{1} << 20;
-// The smallest share of kClientsReadBytes that a client gets. However many clients there are, the
-// node reads up to this many bytes from each of them in one iteration of the event loop.
+// In each iteration of the event loop, the node may always read this many bytes from a client. With
+// very many clients, an equal share of kClientsReadBytes would be too small.
 constexpr size_t kClientReadBytesMin = size_t{4} << 10;
 // If a peer has more open connections to this node than this, the oldest one is closed. A peer uses
 // only two connections, so the others have probably failed without this node noticing it.
@@ -192,9 +191,8 @@ void Port::mark_dirty(Inbound& inbound) {
   dirty_.push_back(inbound.connection->tag());
 }
 
-// Closes the connection, and schedules the removal of `inbound`. This function may have been called
-// by the Connection object that `inbound` contains, so `inbound` must not be destroyed immediately.
-// drop_doomed() destroys it later.
+// Closes the connection, and leaves it to drop_doomed() to destroy `inbound` later. Destroying it
+// now would be unsafe, because the caller may be the Connection object inside `inbound`.
 void Port::doom(Inbound& inbound) {
   slots_.leave(inbound.slot);
   inbound.connection->close();
@@ -262,9 +260,9 @@ void Port::accept(int fd) {
   if (!has_room_for_stranger(now)) listener_.pause(kRoomRetry);
 }
 
-// Returns true if the node can accept another connection. Only a limited number of new connections
-// may wait for their handshake. At this limit, there is room only if the oldest of them has waited
-// for kStrangerTimeMin, because it may then be closed.
+// Returns true if the node can accept another connection. This is the case if the number of
+// connections that are waiting for their handshake is below its limit, or if the oldest of them has
+// waited long enough to be closed.
 bool Port::has_room_for_stranger(Time now) const {
   if (strangers_.size() < kStrangersMin + slots_.free_count()) return true;
   return now >= inbound_.at(*strangers_.begin()).greet_by - kHandshakeTimeout + kStrangerTimeMin;
@@ -286,12 +284,11 @@ bool Port::find_slot(Inbound& inbound) {
   return true;
 }
 
-// Closes the oldest connection from the peer `member` if the peer has too many. Connections can
-// pile up when they fail without this node noticing it.
+// Closes the oldest connection from the peer `member` if the peer has too many. Connections pile up
+// when they fail without this node noticing it.
 //
-// Only connections that the Raft group `group_id` has accepted are considered. Otherwise, an
-// attacker who poses as the peer in one group could make this node close the connections of other
-// groups.
+// Connections that the group `group_id` has not accepted are left alone. Otherwise, an attacker who
+// got into one group could disconnect the other groups.
 void Port::limit_member(NodeId member, uint64_t group_id) {
   size_t count = 0;
   Inbound* oldest = nullptr;
@@ -355,9 +352,8 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
   const NodeId peer(hello.node_id());
   Verdict verdict{net::REFUSAL_CERTIFICATE, certificate_error(stream, hello)};
   if (verdict.error.empty()) verdict = judge(hello);
-  // Tell the group whether the peer's handshake was accepted. Skip this for a node of another
-  // cluster or group that has connected by mistake. It may have the same id as a real peer, and the
-  // group would confuse the two.
+  // Tell the group whether the peer's handshake was accepted. Do not report a node of another
+  // cluster or group, because it may have the same id as a real peer and be mistaken for it.
   if (peer != kNoNode && hello.cluster_id() == cluster_id_ && users_.contains(group_id)) {
     users_.at(group_id)->on_judged(peer, verdict);
   }
@@ -375,10 +371,9 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
       .was_added = hello.was_added(),
       .permission = stream.has_tls() ? stream.identity()->permission : Permission::kAdminister};
   if (peer == kNoNode && !find_slot(inbound)) {
-    // The node already has too many clients. An administrator must still be able to send one
-    // command, so wait for this client's first message before disconnecting it. But if the Hello
-    // says that this is an ordinary client with requests, refuse it at once. Such a client sends
-    // nothing until its Hello is answered.
+    // The node has no room for another client. Keep the connection until its first message, so that
+    // an administrator can still send one command. An ordinary client (`has_requests`) is refused
+    // at once, because it sends nothing until its Hello is answered.
     inbound.without_slot = true;
     if (hello.has_requests()) refuse_without_slot(inbound, group_id);
     return;
@@ -414,10 +409,9 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
-  // Several Raft groups can share this connection, and each has its own handshake. Only one
-  // handshake was refused here. So keep the connection open if another group has accepted its
-  // handshake, or if more handshakes may still arrive. on_time() closes the connection if none is
-  // accepted in time.
+  // A shared connection has one handshake for each group, and only this one was refused. Keep the
+  // connection open if another group has accepted its handshake or may still do so. on_time()
+  // closes the connection if no group accepts it in time.
   const bool may_get_more = !inbound.greeted && ++inbound.refused_count < kGroupsMax;
   if (inbound.is_shared && (!inbound.senders.empty() || may_get_more)) return;
   inbound.last_words = true;
@@ -462,8 +456,8 @@ void Port::on_net_message(Connection& connection, const net::NetMessage& message
   Inbound& inbound = inbound_.at(connection.tag());
   slots_.touch(inbound.slot);
   if (inbound.without_slot) {
-    // The node has too many clients to keep this one. It still answers this one status request or
-    // command before it disconnects, so that an administrator can reach an overloaded node.
+    // The node has no room for this client. Answer just this one message and then disconnect, so
+    // that an administrator can still reach a full node.
     greet(inbound, inbound.senders.begin()->first);
     inbound.last_words = true;
     connection.stop_reading();
@@ -496,9 +490,9 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   slots_.touch(inbound.slot);
   const auto found = inbound.senders.find(group_id);
   const bool is_accepted = found != inbound.senders.end();
-  // The message is for a group that does not accept this peer at present. Drop the message, but
-  // keep the connection, because other groups use it too. The peer may be honest, and simply not
-  // know yet that it must repeat its handshake with this group.
+  // Drop the message if its group has not accepted this peer. Keep the connection open, because
+  // other groups use it too. The peer may simply not know yet that this group needs a new
+  // handshake.
   if (!is_accepted && inbound.greeted && inbound.is_shared) return;
   const bool request = std::holds_alternative<ClientRequest>(envelope.message);
   const bool fits =

@@ -67,10 +67,11 @@ struct PortCounts {
 // can share a port.
 class PortUser {
  public:
-  // This node opens two connections to each peer: kControl for small messages such as heartbeats,
-  // and kBulk for log entries, snapshots and forwarded requests. Each of the two is called a lane.
+  // Says which of the two connections to a peer is meant. kControl carries small messages such as
+  // heartbeats. kBulk carries log entries, snapshots and forwarded requests.
   enum Lane : size_t { kControl, kBulk, kLaneCount };
-  // Says where a connection to a peer leads. Groups with equal routes share one connection.
+  // The destination of a connection to a peer. Groups with the same destination share one
+  // connection.
   struct Route {
     NodeId peer;
     Lane lane = kControl;
@@ -126,9 +127,8 @@ class PortUser {
   // Returns the size of the largest frame that a client of this group may send.
   virtual size_t client_frame_bytes_max() const = 0;
 
-  // The port calls these functions when a connection to a peer is established, delivers a message,
-  // or breaks. It does so for each connection that this group has asked for with Port::join(). When
-  // the connection has broken, the group must call Port::leave().
+  // These functions are called when a connection that the group has requested with Port::join() is
+  // established, receives a message, or breaks. After it breaks, the group must call Port::leave().
   virtual void on_outbound_connected(Outbound& outbound) = 0;
   virtual void on_outbound_message(Outbound& outbound, const net::NetMessage& message) = 0;
   virtual void on_outbound_broken(Outbound& outbound, const std::string& why) = 0;
@@ -177,9 +177,9 @@ class Port final : private ConnectionOwner {
   void dismiss(uint64_t group_id, NodeId peer);
   // Returns true if `peer` has an open connection to this node.
   bool has_inbound(NodeId peer) const;
-  // Called when a peer has completed its handshake on `connection`. From now on, TLS handshakes
-  // from the peer's IP address need not wait for those from unknown addresses. Does nothing if the
-  // connection does not use TLS, because the peer has then not proven who it is.
+  // Gives future TLS handshakes from a peer's IP address priority over those from unknown
+  // addresses. Call this when the peer has completed its handshake on `connection`. Does nothing if
+  // the connection does not use TLS, because the peer has then not proven who it is.
   void prefer(const Connection& connection);
   // Returns a new endpoint number, which differs from those of all present and future clients.
   Endpoint new_endpoint() { return Endpoint(next_endpoint_++); }
@@ -201,18 +201,17 @@ class Port final : private ConnectionOwner {
     std::unique_ptr<Connection> connection;
     bool greeted = false;  // a handshake was accepted
     NodeId peer;           // after the handshake: the peer; kNoNode if it is a client
-    // The identity of the peer or client on this connection, by group id. Several groups can share
-    // a connection, and each of them gets its own entry when it accepts a handshake.
+    // Who is at the other end of this connection. There is one entry for each group that has
+    // accepted a handshake on the connection. The key is the group's id.
     std::map<uint64_t, Sender> senders;
     bool is_shared = false;    // the other side is a node with several groups
     size_t refused_count = 0;  // how many handshakes were refused
     Time greet_by;             // close the connection if the handshake is not complete by this time
     ClientSlots::Slot
         slot;  // the connection slot of a client (see net/tcp/client_slots.h); peers have none
-    // True if this client has connected while the node already had the maximum number of clients.
-    // The node closes such a connection, but only after the client's first message. It still
-    // answers that message if it is an administrator's command or a status request, so that an
-    // administrator can reach a node that is full.
+    // True if this client connected when the node had no room for more clients. The node closes the
+    // connection after the client's first message. It still answers a status request or an
+    // administrator's command, so that an administrator can reach a full node.
     bool without_slot = false;
     bool dirty = false;       // flush() must process this connection (see dirty_)
     size_t left_bytes = 0;    // how many bytes the last flush() could not send

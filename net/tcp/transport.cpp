@@ -207,11 +207,11 @@ void Transport::set_members(MemberList list) {
   update_peers();
 }
 
-// Returns further nodes to accept as peers, because the members in this node's log (`in_log`) may
-// be out of date:
-// - The members stored in the file NODE. They are needed if this node has lost its log.
-// - The nodes in --peers, while this node is joining the group and has no vote yet. Until it has
-//   caught up, its log shows only old members, which may all have left the group.
+// Returns the nodes to accept as peers in addition to `in_log`, the members according to this
+// node's log:
+// - The members in the file NODE, because this node may have lost its log.
+// - The nodes in --peers, if this node is still joining the group. Until it has caught up, its log
+//   shows only old members, who may all have left.
 MemberList Transport::members_outside_log(const MemberList& in_log) const {
   MemberList list = node_file_.members();
   const Identity& self = config_.identity;
@@ -291,10 +291,11 @@ Transport::Peer* Transport::find_peer(NodeId id) {
   return found == peers_.end() ? nullptr : &*found;
 }
 
-// Returns true if `peer` may connect with the data directory `directory_id`. It is enough that one
-// of these allows it: the file named "NODE", this node's own list of members, or a list that
-// another node has reported. None of them has a veto, so a false report cannot lock out a real peer
-// (see core/raft/member_lists.h). `was_added` is true if the peer is not an original member.
+// Returns true if `peer` may connect with the data directory `directory_id`. `was_added` is true if
+// the peer joined the group later.
+//
+// The peer is accepted if the file NODE allows it, or if any known list of members contains it. So
+// a false list from another node cannot lock out a real peer (see core/raft/member_lists.h).
 bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
   return node_file_.accepts(peer, directory_id, was_added) || lists_.contains(peer, directory_id);
 }
@@ -312,9 +313,9 @@ void Transport::send(Envelope&& envelope) {
   // if it is still needed.
   if (peer == nullptr) return;
   Link& link = peer->lanes[is_bulk(envelope.message) ? kBulk : kControl];
-  // Send nothing until both connections to the peer are ready. Otherwise, a node that has just
-  // started could receive a heartbeat and forward a client request to the leader, although the
-  // leader has no connection yet on which it could send the answer.
+  // Send nothing until both connections to the peer are ready. Otherwise, a leader's heartbeat
+  // could get through on the first connection, and the follower would begin to forward requests.
+  // The leader could not answer them, because answers use the second connection.
   const bool ready = peer->lanes[kControl].ready && peer->lanes[kBulk].ready;
   if (!ready || link.outbound->connection->queued_bytes() > config_.peer_queue_bytes_max) {
     ++peer->dropped_count;
@@ -410,16 +411,14 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
   return addresses;
 }
 
-// Returns the time at which this node gives up an attempt to connect to `peer`. Normally, that is
-// kHandshakeTimeout after the attempt began.
+// Returns the time at which this node gives up its current attempt to connect to `peer`. Normally,
+// this is kHandshakeTimeout after the attempt began.
 //
-// Looking up a host name can take much longer, so it has its own rule. If the peer has other
-// addresses to try, the node moves on after kLookupTimeout, because this name may be a false one
-// from an attacker. If there is no other address, the node waits until the lookup ends.
+// A DNS lookup can be slow, so it gets kLookupTimeout instead. It gets unlimited time if the peer
+// has no other address to try.
 Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
-  // Several groups can share one connection. Once the peer has accepted the handshake of any of
-  // them, the connection is known to work, so never give up. This group's handshake may just be
-  // queued behind large messages.
+  // Do not time out once the peer has accepted any group's handshake on this shared connection. The
+  // connection works, and this group's handshake may just be queued behind large messages.
   if (link.ready || link.outbound->greeted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
     return addresses_of(peer).size() == 1 ? kNever
@@ -443,15 +442,13 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   may_be_known_ |= std::exchange(link.asked, false);
   // The time between the attempts doubles with each failure (exponential backoff).
   const uint64_t doublings = std::min<uint64_t>(link.failure_count, 10);
-  // If the connection never became ready, try the peer's next address: failure_count selects the
-  // address. But stay with this address if TLS has failed and the next attempt will be made without
-  // TLS.
+  // Count the failed attempt, so that the next attempt uses the peer's next address. Do not count
+  // it if this node will first try the same address again without TLS.
   if (!was_ready && !link.plain_next) ++link.failure_count;
   const Duration interval = std::min(kRetryMin * (int64_t{1} << doublings), kRetryMax);
-  // Round the time of the next attempt up to a multiple of `interval`. All Raft groups in this
-  // process then retry at the same moment, and can share one attempt to connect. The random offset
-  // differs from node to node, so that a peer that comes back is not contacted by all nodes at
-  // once.
+  // Round the time of the next attempt up to a multiple of `interval`, so that all groups in this
+  // process retry together and share one connection attempt. Each node shifts these times by its
+  // own random offset, so that not all nodes contact a returning peer at once.
   const uint64_t bits = draw(port_.config().seed, peer.id.value());
   const Duration offset(
       static_cast<int64_t>(scale(bits, static_cast<uint64_t>(kRetryMax.count()))));
@@ -524,9 +521,9 @@ void Transport::on_outbound_broken(Outbound& outbound, const std::string& why) {
   const TlsTrouble trouble = outbound.connection->tls_trouble();
   link.plain_next = port_.config().allows_plain && trouble != TlsTrouble::kNone;
   if (trouble != TlsTrouble::kNone) link.certificate_failed = trouble == TlsTrouble::kCertificate;
-  // If a certificate was rejected, the connection ended before the peer could read this node's
-  // handshake. So the peer cannot have stored the id of this node's data directory. Clear `asked`,
-  // because may_be_known() would otherwise assume that it has.
+  // If a certificate was rejected, the peer never received this node's Hello, and so has not
+  // learned the id of its data directory. Clear `asked`, so that may_be_known() ignores this
+  // attempt.
   if (trouble == TlsTrouble::kCertificate) link.asked = false;
   fail_link(peer, link, why);
 }
@@ -535,10 +532,9 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   const uint64_t known = node_file_.peer_directory_id(peer.id);
   if (reply.refusal() != net::REFUSAL_NONE) {
     net::Refusal refusal = reply.refusal();
-    // REFUSAL_LEFT_BEHIND means that the group continues without this node, which must then stop.
-    // But an impostor at the peer's address could send this answer, too. So believe it only if it
-    // contains the directory id that this node has stored for the peer. Otherwise, treat it as an
-    // ordinary refusal.
+    // REFUSAL_LEFT_BEHIND makes this node stop, so an impostor must not be able to send it. Believe
+    // it only if it contains the peer's real directory id. Otherwise, treat it as an ordinary
+    // refusal.
     if (refusal == net::REFUSAL_LEFT_BEHIND && (known == 0 || reply.directory_id() != known)) {
       refusal = net::REFUSAL_UNKNOWN_NODE;
     }
@@ -573,9 +569,8 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   const bool could_use_tls =
       port_.lacks_tls(connection) && reply.has_tls() && !link.certificate_failed;
   if (could_use_tls) {
-    // This connection does not use TLS, because the last attempt with TLS has failed. But the peer
-    // was restarted since then, and accepts TLS now. So close the connection, and connect again
-    // with TLS.
+    // This node connected without TLS because its attempt with TLS had failed. But the peer now
+    // says that it accepts TLS, so close the connection and try TLS again.
     fail_link(peer, link, "it accepts TLS now, so the connection without TLS is given up");
     return;
   }
@@ -629,9 +624,8 @@ std::string Transport::permission_error(const Sender& sender, NativeCommand comm
   return error;
 }
 
-// Returns the client's IP address as an Origin. It is used to limit how many sessions and request
-// keys the clients at one address can create. Returns 0, which means no limit, for an administrator
-// with a certificate.
+// Returns the client's IP address, for the limits on sessions and idempotency keys per address.
+// Returns 0 for an administrator with a certificate, who is exempt from these limits.
 Origin Transport::limited_origin(const Sender& sender) {
   const Connection& connection = *sender.connection;
   const bool exempt = connection.stream().has_tls() && sender.permission == Permission::kAdminister;
@@ -656,12 +650,11 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   return error;
 }
 
-// Finishes what begin_session() has started, if `answer` is the answer to a request to open a
-// session. Otherwise does nothing.
+// Handles the answer to a request to open a session, and ignores all other messages.
 //
-// Records whether the session was opened, because the number of sessions per IP address is limited.
-// Then sets answer.to to the real client, which begin_session() had replaced with a temporary
-// endpoint.
+// A newly opened session is added to those of the client's IP address, whose number is limited. The
+// answer is then readdressed to the client, because begin_session() gave the request a temporary
+// sender.
 void Transport::end_session(Envelope& answer) {
   const auto opening = openings_.find(answer.to.value());
   const auto* response = std::get_if<ClientResponse>(&answer.message);
@@ -778,10 +771,10 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
 }
 
 void Transport::on_frame(const Sender& sender, Envelope& envelope) {
-  // Drop votes and acknowledgements from a node that this node's list of members does not contain.
-  // For example, node 3 was lost, and a new node 3 with an empty disk has replaced it. Until this
-  // node's log records the replacement, Raft would mistake the new node's answers for those of the
-  // old one (see core/raft/replaced.h).
+  // Drop votes and acknowledgements from a node that is not in this node's list of members. For
+  // example, a new node 3 with an empty disk may have replaced the old node 3. Until this node
+  // learns of the change, Raft would mistake the new node's answers for the old node's (see
+  // core/raft/replaced.h).
   const bool is_void = counts_for_quorum(envelope.message) &&
                        !lists_.is_listed(sender.peer, sender.directory_id, sender.was_added);
   if (is_void) return;
@@ -852,8 +845,8 @@ void Transport::add_status(net::Status& status) const {
     out.set_address(addresses_of(peer).front());
     out.set_connected(peer.lanes[kControl].ready && peer.lanes[kBulk].ready);
     out.set_error(peer.error);
-    // If the peer is connected, leave out the reason for the last refused handshake. That handshake
-    // must have come from another program, which only pretended to be the peer.
+    // Report a refused handshake only if the peer is not connected. If the real peer is connected,
+    // the refused handshake must have come from an impostor.
     if (!out.connected()) out.set_refused_because(peer.refused_because);
     out.set_dropped_messages(peer.dropped_count);
     for (const Link& link : peer.lanes) {

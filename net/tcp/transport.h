@@ -60,16 +60,16 @@ void fill_in_addresses(std::vector<Member>& members, const std::vector<PeerAddre
 // empty string if there is no error, and otherwise an error message. The message begins with
 // `what`, such as "--cluster".
 std::string label_error(std::string_view what, std::string_view label);
-// Returns the error message for a program whose handshake `hello` a node has refused. The message
-// says what is wrong and which option to check. The node sends only the code `refusal` and no text,
-// so that attackers learn nothing about the cluster.
+// Returns an error message that explains why a node has refused the handshake `hello`, and which
+// option to check. The refused program builds this text itself, because the node sends only the
+// code `refusal`, so that attackers learn nothing about the cluster.
 std::string refusal_text(const net::Hello& hello, net::Refusal refusal);
 // Returns the command that error messages recommend for changing the members of `group`: "tallyctl
 // members" for the default group, and otherwise "tallyctl --group NAME members".
 std::string members_command_text(std::string_view group);
-// Returns "(if a node hosts several groups, only the subdirectory 'GROUP')". Error messages add
-// this remark when they tell the operator to empty a data directory, so that the data of other
-// groups is not deleted.
+// Returns the remark "(if a node hosts several groups, only the subdirectory 'GROUP')". It follows
+// any advice to empty a data directory, so that the operator does not delete the data of other
+// groups.
 std::string only_this_group_text(std::string_view group);
 
 struct TransportConfig {
@@ -110,10 +110,9 @@ class TransportOwner {
   // Called when a client asks this node to change the members of the group. Returns an empty string
   // if the node accepts the command, and otherwise an error message.
   virtual std::string on_members_command(const net::MembersCommand& command) = 0;
-  // Called when a peer has refused the handshake of this node, and therefore accepts no messages
-  // from it. `error` is a message for people. If `refusal` is REFUSAL_OTHER_DIRECTORY, the peer
-  // remembers another id of this node's data directory. The disk of this node was then wiped or
-  // replaced, so the node has forgotten its votes and log entries.
+  // Called when a peer has refused this node's handshake. `error` explains the refusal to the user.
+  // REFUSAL_OTHER_DIRECTORY means that this node's disk was wiped or replaced since the peer last
+  // saw it, so the node has forgotten its votes and log entries.
   virtual void on_refused(net::Refusal refusal, const std::string& error) = 0;
   // Called when the process of a peer seems to have ended: all connections to and from the peer are
   // broken, and its address refuses new ones. This function can be called several times for the
@@ -148,14 +147,13 @@ class Transport final : public Network, private PortUser {
   // Returns the next time at which on_time() must be called.
   Time deadline() const;
 
-  // Tells all peers how far this node has written its log. The node numbers its writes to the log,
-  // and `batch` is the number of the latest one. The peers remember this number. So if the node is
-  // ever restored from an old backup, they can tell it that entries are missing.
+  // Tells all peers how long this node's log is. `batch` is the number of the latest write to the
+  // log. The peers remember it, so that they can warn this node if it is ever restored from an old
+  // backup.
   void tell_progress(uint64_t batch);
-  // Returns the number of this node's latest write to its log, as its peers remember it from
-  // tell_progress(). Returns 0 if no peer remembers one. This shows whether the node has lost data:
-  // if a peer remembers write 50, but the log ends with write 40, ten writes are missing. A peer
-  // cannot invent a number, because the node signs each number that it reports.
+  // Returns how many writes to this node's log its peers remember from tell_progress(), or 0 if
+  // they remember none. This reveals lost data: if a peer remembers 50 writes, but the log contains
+  // only 40, ten writes are missing.
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.
@@ -166,14 +164,13 @@ class Transport final : public Network, private PortUser {
   // Returns how many peers have refused the last handshake of this node for a lasting reason, such
   // as a wrong cluster name. Peers that only had too many connections are not counted.
   size_t refusing_count() const;
-  // Returns true if a peer may have stored the id of this node's data directory, which peers do
-  // when they accept a handshake. An unanswered handshake is enough for this result, because the
-  // peer may have accepted it.
+  // Returns true if a peer may have stored the id of this node's data directory. A peer stores the
+  // id when it accepts a handshake, so the result is true if any handshake was accepted or went
+  // unanswered.
   bool may_be_known() const;
   // Returns the newest protocol version that all members of the group understand. The leader must
-  // not write log entries that need a newer version, because some members could not read them.
-  // Until this node has connected to a member, it assumes that the member understands only
-  // kWireVersionMin.
+  // not write log entries that need a newer version. A member that this node has not reached yet is
+  // assumed to understand only the oldest version.
   uint32_t group_version() const;
   // Returns true if all other members understand a newer protocol version than this node does.
   bool is_outdated() const;
@@ -183,18 +180,18 @@ class Transport final : public Network, private PortUser {
   std::string redis_address(NodeId node) const;
 
  private:
-  // This node opens two connections to each peer, and all its groups share them. A Link holds what
-  // one group knows about one of these connections, such as whether its handshake was accepted.
+  // This group's state for one of the two connections to a peer. The connection itself is shared by
+  // all groups of the process, but each group makes its own handshake on it.
   struct Link {
     Outbound* outbound = nullptr;  // null: the group is neither connected nor connecting
     bool was_refused = false;      // at the last attempt, no process listened at the address
     std::string address;           // the address of the last attempt to connect
-    // True while this node waits for the answer to its handshake. During this time, it must assume
-    // that the peer has accepted the handshake and now remembers this node (see may_be_known()).
+    // True if this node has sent its handshake and has no answer yet. The peer may already have
+    // accepted the handshake and stored this node's directory id (see may_be_known()).
     bool asked = false;
     bool ready = false;  // the peer has accepted the handshake
-    // True if the next attempt to connect must not use TLS, because the last attempt has failed due
-    // to TLS. This happens only if connections without TLS are allowed.
+    // True if TLS has just failed, so that the next attempt to connect will be made without TLS.
+    // Never set unless connections without TLS are allowed.
     bool plain_next = false;
     // True if the last attempt to connect with TLS has failed because one side does not accept the
     // certificate of the other.
@@ -204,13 +201,12 @@ class Transport final : public Network, private PortUser {
   };
   struct Peer {
     NodeId id;
-    // False if the peer was removed from the group. The element is not erased from peers_ then,
-    // because a caller may still hold a reference to it. add_peer() reuses it for another peer.
+    // False if the peer was removed from the group, so that this element of peers_ is free for
+    // reuse. The element is not erased, because a caller may still hold a reference to it.
     bool is_known = false;
-    // True if the peer is in this node's own list of members. False if this node has only heard
-    // from other nodes that the peer is a member. It exchanges messages with such a peer, too, but
-    // does not trust it further. For example, it does not call on_refused() if the peer refuses a
-    // handshake.
+    // True if the peer is in this node's own list of members. False if only other nodes say that it
+    // is a member. This node exchanges messages with such a peer, but trusts it less. For example,
+    // a refusal from such a peer cannot stop this node.
     bool is_member = false;
     Link lanes[kLaneCount];
     bool tried = false;    // an attempt to connect has succeeded or failed
@@ -269,12 +265,11 @@ class Transport final : public Network, private PortUser {
   Port& port_;
   const TransportConfig config_;
   const GroupId group_;
-  // The ids of the group's nodes as configured with --peers, in ascending order. When two nodes
-  // connect, they compare their lists to detect a wrong configuration.
+  // The node ids in --peers, in ascending order. Two nodes compare their lists when they connect,
+  // to detect a wrong configuration.
   //
-  // Once the members of the group change, the lists may differ for good reason, because some nodes
-  // learn of a change later than others. set_members() therefore empties this list, which turns the
-  // check off.
+  // set_members() turns this check off by emptying the list. Once the members change, different
+  // lists are normal, because some nodes learn of a change later than others.
   std::vector<uint64_t> voters_;
   NodeFile& node_file_;
   TransportOwner& owner_;
@@ -290,10 +285,10 @@ class Transport final : public Network, private PortUser {
     Endpoint client;
     Origin origin;
   };
-  // The requests to open a session that have not been answered yet. Their request ids cannot be the
-  // keys, because two clients may use the same id. Instead, begin_session() gives each request a
-  // unique, made-up sender, and uses that as the key. The answer is addressed to this sender, so
-  // end_session() can find the request.
+  // The unanswered requests to open a session. begin_session() gives each request a unique
+  // temporary sender, which is the key here. The answer is addressed to that sender, so
+  // end_session() can find the request. Request ids would not work as keys, because two clients may
+  // use the same id.
   std::unordered_map<uint64_t, Opening> openings_;
   bool may_be_known_ = false;
   uint64_t known_batch_ = 0;

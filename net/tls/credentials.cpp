@@ -19,15 +19,14 @@ namespace tally {
 namespace {
 
 constexpr Duration kHandshakeTimePerTurn = std::chrono::milliseconds(3);
-// How many IP addresses of other nodes this node remembers. It gives TLS handshakes from these
-// addresses their own share of time, so that handshakes from strangers cannot crowd them out. When
-// the list is full, the oldest address is forgotten. That can happen if nodes keep changing their
-// addresses, as in Kubernetes.
+// The maximum number of IP addresses of other nodes that this node remembers. It reserves time for
+// TLS handshakes from these addresses, so that an attacker's handshakes cannot delay them. The
+// limit is needed because nodes may keep changing their addresses, as in Kubernetes. The oldest
+// address is forgotten first.
 constexpr size_t kNodeOriginsMax = 64;
-// The algorithms that Tally allows for the TLS key exchange, which TLS calls groups. Only two cheap
-// ones are allowed, because the side that connects chooses the algorithm, and an attacker would
-// choose an expensive one. With ffdhe8192, for example, a single message costs a node about 300 ms.
-// Every program with TLS 1.3 must support P-256 (RFC 8446, section 9.1).
+// The allowed algorithms for the TLS key exchange. Both are cheap, and every TLS 1.3 program
+// supports P-256 (RFC 8446, section 9.1). Expensive algorithms are left out, because an attacker
+// could choose them to overload a node: with ffdhe8192, a single message costs about 300 ms.
 constexpr const char* kGroups = "X25519:P-256";
 
 // Encodes `text` for use as a part of a URI: special characters are replaced by codes such as %2F.

@@ -41,9 +41,8 @@ struct TlsIdentity {
 
 class TlsCredentials {
  public:
-  // `directory` contains the files tls.crt, tls.key and ca.crt. The certificates must belong to
-  // `cluster`. If `self` is a node, the certificate in tls.crt must belong to this node. If `self`
-  // is kNoNode, the program is a client.
+  // `directory` must contain the files tls.crt, tls.key and ca.crt. The certificate in tls.crt must
+  // belong to the node `self` in `cluster`. A client passes kNoNode as `self`.
   TlsCredentials(std::string directory, std::string cluster, NodeId self);
 
   // Reads the files, or reads them again after they have changed. Later connections use the new
@@ -96,9 +95,9 @@ class TlsCredentials {
   const NodeId self_;
   Context context_;                   // null: load() was not successful yet
   std::vector<Origin> node_origins_;  // the IP addresses of other nodes, newest last
-  // The time spent on TLS handshakes in this iteration of the event loop. Element 0 is for
-  // connections from unknown IP addresses, and element 1 for connections from the addresses of
-  // other nodes. Each has its own limit (see begin_turn()).
+  // The time spent on TLS handshakes in this iteration of the event loop: [0] for unknown IP
+  // addresses, and [1] for the addresses of other nodes. The two are limited separately (see
+  // begin_turn()).
   std::array<Duration, 2> handshake_times_{};
   std::optional<Time> last_plain_at_;
 };

@@ -67,8 +67,8 @@ class Stream::Tls {
     receive(fd, nothing);
   }
 
-  // Decrypts the received `bytes`, and replaces them with the decrypted data. Has the same return
-  // value as Stream::receive(), but never returns 0.
+  // Decrypts the received `bytes`, and makes `bytes` point to the decrypted data. Returns the size
+  // of this data, or -1 with errno set. EAGAIN means that no data can be decrypted yet.
   ssize_t receive(int fd, std::string_view& bytes) {
     static thread_local std::string room(kReceiveBytesMax + SSL3_RT_MAX_PACKET_SIZE, '\0');
     input_ = std::exchange(bytes, {});
@@ -217,8 +217,8 @@ class Stream::Tls {
   std::string_view input_;   // received bytes that OpenSSL has not read yet; empty between calls
   std::string output_;       // encrypted bytes that are waiting to be sent
   size_t output_begin_ = 0;  // how many bytes of output_ were already sent
-  // How many of the caller's bytes send() has encrypted into output_, but has not yet reported as
-  // sent. It reports them only when the socket has accepted all of output_.
+  // The number of the caller's bytes that are waiting in output_ in encrypted form. send() returns
+  // this number once all of output_ has been sent.
   size_t encrypted_bytes_ = 0;
   uint64_t key_bytes_ = 0;  // how many bytes were encrypted with the current key
   bool greeted_ = false;    // the handshake is complete

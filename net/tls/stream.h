@@ -1,11 +1,9 @@
-// Stream: sends and receives data through a socket, with or without TLS.
+// Stream: sends and receives data through a socket, with or without TLS. It does not own the
+// socket.
 //
-// The functions receive() and send() are used like the system calls recv() and send(), and never
-// block. If the connection uses TLS, they also decrypt and encrypt the data. receive() returns all
-// data that can already be decrypted. This is important because epoll reports new data in the
-// socket, but not data in a buffer of OpenSSL.
-//
-// The stream does not own the socket.
+// receive() and send() work like the system calls recv() and send(), and never block. With TLS,
+// they also decrypt and encrypt the data. receive() never leaves decrypted data behind in OpenSSL's
+// buffers, because epoll would not report that data.
 #pragma once
 
 #include <sys/types.h>
@@ -25,8 +23,8 @@ enum class TlsTrouble : uint8_t {
   kNone,  // no failure, no TLS, or data was received before the failure
   // The TLS handshake was not completed, perhaps because the other side does not support TLS.
   kNoHandshake,
-  // One side has rejected the certificate of the other. In this case, the other side has certainly
-  // not processed any data from this program.
+  // One side has rejected the other's certificate. The other side has therefore processed none of
+  // this program's data.
   kCertificate,
 };
 
@@ -37,20 +35,20 @@ class Stream {
   Stream(Stream&& other) noexcept;
   Stream& operator=(Stream&& other) noexcept;
 
-  // Prepares an incoming connection for TLS. The other side may then use TLS or not: the stream
-  // recognises this from the first byte. `origin` is the IP address of the other side. If
-  // `needs_certificate` is false, the other side may use TLS without a certificate. `credentials`
-  // must outlive the stream.
+  // Allows the other side of an incoming connection to use TLS. The first byte that it sends shows
+  // whether it does. `origin` is its IP address. If `needs_certificate` is true, it must present a
+  // certificate when it uses TLS. `credentials` must outlive the stream.
   // REQUIRES: nothing was received yet.
   void accept_tls(TlsCredentials& credentials, Origin origin, bool needs_certificate = true) {
     credentials_ = &credentials;
     origin_ = origin;
     needs_certificate_ = needs_certificate;
   }
-  // Starts a TLS handshake on the socket `fd`, which this program has opened. The handshake fails
-  // if the other side does not have a certificate for `node`. To continue the handshake, the caller
-  // must call receive() whenever the socket is readable. The caller must not send anything while
-  // is_shaking_hands() returns true. `credentials` must outlive the stream.
+  // Starts a TLS handshake on the outgoing connection `fd`. The other side must have a certificate
+  // for `node`. `credentials` must outlive the stream.
+  //
+  // Until is_shaking_hands() returns false, the caller must call receive() whenever the socket is
+  // readable, and must not send anything.
   void begin_tls(int fd, const TlsCredentials& credentials, NodeId node);
 
   // Returns true if this stream uses TLS, even if the handshake is not complete yet.
@@ -65,14 +63,17 @@ class Stream {
   // REQUIRES: has_tls() and not is_shaking_hands().
   std::string certificate_uris() const;
 
-  // Reads up to `bytes_max` bytes from the socket, decrypts them if the connection uses TLS, and
-  // stores the result in `bytes`. Returns the size of `bytes`, 0 if the other side will send no
-  // more data, or -1 on failure, with errno set. EAGAIN means that there is no data yet. `bytes` is
-  // valid until this thread calls receive() for any stream.
+  // Reads up to `bytes_max` bytes from the socket, and decrypts them if the connection uses TLS.
+  // `bytes` then points to the data, until this thread's next call of receive() on any stream.
+  //
+  // The result is as for recv(): the size of the data, 0 at the end of the stream, or -1 with errno
+  // set. EAGAIN means that there is no data yet.
   ssize_t receive(int fd, size_t bytes_max, std::string_view& bytes);
-  // Sends as much of `bytes` as it can without blocking. Returns the number of bytes sent, or -1 on
-  // failure, with errno set. After EAGAIN, call it again when the socket is writable, and pass the
-  // same data, to which you may append more.
+  // Sends as much of `bytes` as it can without blocking. Returns the number of bytes sent, or -1
+  // with errno set.
+  //
+  // After EAGAIN, call it again when the socket is writable. The data of that call must begin with
+  // the same bytes.
   // REQUIRES: `bytes` is not empty.
   ssize_t send(int fd, std::string_view bytes);
   // Announces to the other side that no more data will follow, if this stream uses TLS. Some
@@ -93,9 +94,8 @@ class Stream {
 
   ssize_t receive_first(int fd, std::string_view& bytes);
 
-  // The credentials for the TLS handshake of an incoming connection, set by accept_tls(). The
-  // pointer is reset to null when the handshake is complete, or when the first byte shows that the
-  // other side does not use TLS.
+  // The credentials from accept_tls(), for as long as a TLS handshake may still need them. Null
+  // once the handshake is complete, or once it is clear that the other side does not use TLS.
   TlsCredentials* credentials_ = nullptr;
   Origin origin_;  // set by accept_tls()
   bool needs_certificate_ = true;

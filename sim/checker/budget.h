@@ -28,9 +28,8 @@ class Budget {
   Budget(const Budget&) = delete;
   Budget& operator=(const Budget&) = delete;
 
-  // Pays for a piece of work: subtracts `count` from the number of search states that may still be
-  // visited. If fewer than `count` states are left, uses up the budget and returns false. The
-  // caller must then give up.
+  // Takes `count` steps from the budget. Returns false if fewer steps are left. The budget is then
+  // used up, and the caller must give up.
   bool spend(uint64_t count = 1) {
     if (count > states_left_) {
       spent_count_ += states_left_;
@@ -51,10 +50,11 @@ class Budget {
   void set_aside(uint64_t count) { states_left_ -= count; }
   void put_back(uint64_t count) { states_left_ += count; }
 
-  // Reserves capacity for `more` new elements at the end of `vector`. If the vector has to grow,
-  // its capacity at least doubles. While the elements are copied, the old and the new memory both
-  // count towards the memory limit. Returns false and changes nothing if the limit would be
-  // exceeded.
+  // Makes room for `more` new elements in `vector`, and charges the memory to the budget. Returns
+  // false and changes nothing if this would exceed the memory limit.
+  //
+  // A vector that has to grow at least doubles its capacity. Its old and its new memory must both
+  // fit within the limit, because both exist while the elements are copied.
   template <class T>
   bool make_room(std::vector<T>& vector, size_t more) {
     const size_t size = vector.size() + more;
@@ -105,8 +105,8 @@ class Budget {
   uint64_t states_left_;
   uint64_t spent_count_ = 0;
   uint64_t held_bytes_ = 0;  // never more than options_.memory_bytes
-  // True if the limit that was reached last is the memory limit, and false if it is the limit on
-  // the number of search states.
+  // Says which limit the checker reached last: true for the limit on memory, false for the limit on
+  // search steps.
   bool out_of_memory_ = false;
   uint64_t settled_count_ = 0;
   // The values that spent_count_ and settled_count_ had at the last progress report. The next

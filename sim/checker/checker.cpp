@@ -27,9 +27,9 @@ struct Part {
   uint64_t states_visited = 0;
 };
 
-// Judges all counters of a history: decides for each of them whether the answers to the clients can
-// be correct. Some counters can be judged without a search, which is fast, so the class begins with
-// them. If one of them is a violation, it skips the slow searches for the other counters.
+// Decides for each counter of a history whether the answers to the clients can be correct. The
+// class first judges the counters that need no search, because that is fast. If it finds a
+// violation there, it skips the slow searches for the other counters.
 class Judge {
  public:
   Judge(const History& history, const CheckOptions& options, const ForEach& for_each)
@@ -60,10 +60,12 @@ class Judge {
     verify();
   }
 
-  // Tries to judge one counter with the fast algorithm, which needs no search. If that algorithm
-  // cannot handle the counter, its answer is set to kNotApplicable, and judge_by_search() takes
-  // over later. Returns false if the counter's history is a violation. Several threads can call
-  // this function for different counters, because it writes only to parts_[counter].
+  // Tries to judge one counter with the fast algorithm, which needs no search. Returns false if it
+  // finds a violation. If the algorithm cannot handle the counter, the answer is kNotApplicable,
+  // and judge_by_search() takes over later.
+  //
+  // The function writes only to parts_[counter], so several threads can judge different counters at
+  // the same time.
   bool judge_directly(size_t counter) {
     Part& part = parts_[counter];
     checker::CounterOps ops;
@@ -94,18 +96,18 @@ class Judge {
     return part.answer != Answer::kViolation;
   }
 
-  // Call this when a counter has been checked, so that the progress display can reach 100%. Reports
-  // those operations of the counter as done that the search has not already reported through
-  // `budget`.
+  // Tells the progress callback that all operations of this counter are done, so that the progress
+  // display can reach 100%. The search may already have reported some of them, so only the rest are
+  // reported here.
   void report_rest(size_t counter, const checker::Budget& budget) const {
     if (!options_.on_progress) return;
     const uint64_t op_count = grouping_.starts[counter + 1] - grouping_.starts[counter];
     options_.on_progress(op_count - std::min(op_count, budget.reported_op_count()), 0);
   }
 
-  // Combines the verdicts on the individual `counters` into the overall verdict in result_. Stops
-  // and returns false at the first violation, because the remaining counters may not have been
-  // checked. The explanation in result_ is that of the violation or, if there is none, that of the
+  // Combines the verdicts on `counters` into the overall verdict in result_. Returns false if one
+  // of them is a violation. The function stops at the first violation, because the counters after
+  // it may not have been checked. If there is no violation, result_ gets the explanation of the
   // first undecided counter.
   bool sum_up(const std::vector<size_t>& counters) {
     for (size_t counter : counters) {
@@ -145,9 +147,9 @@ class Judge {
     CHECK(error.empty(), "the checker's own linearization is wrong: {}", error);
   }
 
-  // Fills in the statistics in result_, such as how many operations with an unknown outcome were
-  // applied. This number follows from the length of the linearization. If it has 12 operations and
-  // only 10 were answered, the other 2 had an unknown outcome.
+  // Fills in the statistics in result_. The length of the linearization tells how many unanswered
+  // operations took effect: if it has 12 operations, and the history has 10 answered ones, the
+  // other 2 were unanswered.
   void count() {
     result_.op_count = grouping_.answered_count + grouping_.unknown_count;
     if (result_.verdict == CheckResult::Verdict::kOk) {

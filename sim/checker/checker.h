@@ -34,10 +34,9 @@ struct CheckOptions {
   // correct history look like a violation. The checker therefore lets every operation begin this
   // much earlier and end this much later than recorded.
   int64_t max_clock_error_ns = 0;
-  // The maximum number of steps that the checker's search may take for one counter. The search puts
-  // the operations in order one by one, and each step examines one unfinished attempt. Every
-  // counter has its own budget, so its verdict does not depend on the other counters in the
-  // history.
+  // The maximum number of search steps for one counter. If the checker needs more, it gives up, and
+  // the verdict is kUnknown. Each counter has its own budget, so its verdict does not depend on the
+  // other counters in the history.
   uint64_t budget = 50'000'000;
   // The maximum memory that the search for one counter may use, in bytes. If several counters are
   // judged in parallel (see `for_each` of check_history), each search may use this much. The limit
@@ -51,10 +50,10 @@ struct CheckOptions {
   // round.
   // REQUIRES: at least 1.
   size_t beam_width = 16;
-  // An optional callback with which the checker reports progress from time to time. `op_count` is
-  // the number of operations that it has put into order since the previous call, and `state_count`
-  // is the number of search steps since then. The callback runs on the thread that judges the
-  // counter, so it must be thread-safe if counters are judged in parallel.
+  // An optional callback that the checker calls from time to time to report progress. Its arguments
+  // say what was done since the previous call: `op_count` operations were put in order, and
+  // `state_count` search steps were taken. The callback must be thread-safe if counters are judged
+  // in parallel.
   std::function<void(uint64_t op_count, uint64_t state_count)> on_progress = {};
 };
 
@@ -64,8 +63,8 @@ struct CheckResult {
   // The number of operations that the verdict takes into account. Failed operations are not
   // included, because they had no effect and their answers say nothing about the counter.
   uint64_t op_count = 0;
-  // The number of unanswered operations that are part of `linearization`, because the checker
-  // assumed that they took effect. It is 0 unless the verdict is kOk.
+  // The number of unanswered operations that the checker assumed to have taken effect. They are
+  // part of `linearization`. The number is 0 unless the verdict is kOk.
   uint64_t unknown_used_count = 0;
   // The number of unanswered increments that the checker did not need to explain the answers. The
   // more there are, the more easily a bug can go unnoticed. For example, if the cluster wrongly
@@ -77,29 +76,33 @@ struct CheckResult {
   std::string reason;
   // The operations that `reason` is about, as positions in the history.
   std::vector<size_t> culprits;
-  // True if the answers to the operations in `culprits` cannot all be correct, whatever the other
-  // operations returned. For example, two increments by 1 both returned 1, and nothing could have
-  // lowered the counter in between. False if the culprits only show where the violation became
-  // visible.
+  // True if the operations in `culprits` prove the violation on their own: their answers cannot all
+  // be correct, whatever the other operations returned. For example, two increments by 1 both
+  // returned 1, although the counter never falls. False if they only show where the violation
+  // became visible.
   //
-  // The exact test is that the violation remains when all other increments are treated as
-  // unanswered, and all other reads and rejected increments are left out.
+  // To be exact, it is true if the history is still a violation after two changes:
+  // - All other increments are treated as unanswered.
+  // - All other reads and rejected increments are removed.
   bool culprits_contradict = false;
-  // The proof of a kOk verdict: the positions in the history of all operations that took effect, in
-  // the order in which they did. The operations of each counter are contiguous, and the counters
-  // are in the order in which they first appear in the history. Operations with an unknown outcome
-  // that never took effect are left out. Empty unless the verdict is kOk.
+  // The proof of a kOk verdict: an order of the operations that explains all answers. Empty for
+  // other verdicts. Each element is the position of an operation in the history. Operations that
+  // never took effect are left out.
+  //
+  // All operations on the first counter in the history come first, then all operations on the
+  // second counter, and so on.
   std::vector<uint32_t> linearization;
 };
 
-// A function that does one part of the work, such as judging one counter. The parts are numbered
-// from 0, and `number` says which one to do. The function returns false if the parts with higher
-// numbers no longer need to be done, for example because it has found a violation.
+// A function that does one of several numbered tasks, such as judging one counter. `number` says
+// which task to do, counted from 0. The function returns false if the later tasks can be skipped,
+// for example because it has found a violation.
 using Task = std::function<bool(size_t number)>;
-// A function that calls task(i) once for every i below `count`, and returns when all calls have
-// returned. It may make the calls in any order and on any threads. If task(i) returns false, it may
-// skip calls with numbers higher than i. It must never skip calls with lower numbers, so that the
-// result does not depend on the order of the calls.
+// A function that runs task(0) to task(count - 1), and returns when they have all finished. It may
+// run them in any order and on any threads.
+//
+// If a task returns false, the function may skip the tasks with higher numbers. It must still run
+// all tasks with lower numbers, so that the result does not depend on the order in which they run.
 using ForEach = std::function<void(size_t count, const Task& task)>;
 
 // Runs the tasks one after the other on the caller's thread, and stops after the first task that

@@ -79,10 +79,9 @@ class ContradictionFinder {
     return answer == Answer::kViolation;
   }
 
-  // Charges the work of checking one history to states_left_, which limits the total work of
-  // find(). The charge is a fixed amount, plus a little for each operation, plus the search steps
-  // that `budget` has counted. Steps are slower if many increments have an unknown outcome, so they
-  // then cost more.
+  // Subtracts the cost of checking one history from states_left_, which limits the total work of
+  // find(). The cost grows with the size of the history and with the number of search steps. A step
+  // costs more if there are many unanswered increments, because they slow the search down.
   void pay(const Budget& budget) {
     constexpr uint64_t kOpsPerState = 16;
     const uint64_t op_count = weaker_.completed.size() + weaker_.ambiguous.size();
@@ -114,8 +113,8 @@ class ContradictionFinder {
       weaker_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // An increment that was invoked after all operations in `kept` had returned cannot have
-    // influenced them, so it is left out.
+    // Add the other increments as if they were unanswered. Skip those that were invoked after all
+    // operations in `kept` had returned, because they came too late to influence these operations.
     for (const Completed& op : ops_.completed) {
       if (!op.is_increment() || op.invoke > ret_max || is_kept(op.index)) continue;
       const Operation& whole = (*ops_.history)[op.index];

@@ -18,10 +18,10 @@ size_t character_bytes(std::string_view text) {
   return bytes;
 }
 
-// Returns true if the character must be escaped in a message. This applies to characters that are
-// invisible or change how the text around them is displayed, such as control characters, line
-// separators, and marks that change the writing direction. It also applies to quotes and
-// backslashes, because they have a special meaning in a quoted name.
+// Returns true if the character must be escaped when a name is printed in quotes. This applies to:
+// - quotes and backslashes, and
+// - characters that are invisible or disturb the text around them, such as control characters, line
+//   separators, and marks that change the writing direction.
 bool is_unprintable(std::string_view character) {
   const auto byte = static_cast<unsigned char>(character[0]);
   if (character.size() == 1) {

@@ -54,13 +54,13 @@ namespace {
 // Means "no parent". The search builds a tree of partial solutions, and the root of the tree has
 // this value in Node::parent.
 constexpr uint32_t kNoNode = ~uint32_t{0};
-// The approximate size of one entry of the map ChainFiller::by_height_, in bytes. It is needed
-// because the memory of this map counts towards the memory limit of the checker.
+// The approximate size of one entry of the map ChainFiller::by_height_, in bytes. Each entry is
+// charged this much against the checker's memory limit.
 constexpr uint64_t kHeightBytes = 128;
 
-// All increments with an unknown outcome that have the same delta. They are interchangeable, and
-// take effect in the order of their invocation. So a solution only has to remember how many of them
-// it uses.
+// A group of unanswered increments with the same delta, such as all increments by 10. They are
+// interchangeable, so the search always takes the oldest unused one. A solution therefore only has
+// to remember how many of them it uses.
 struct Level {
   uint64_t delta = 0;
   uint32_t released_count = 0;    // how many were invoked by the current stage's time limit
@@ -69,9 +69,9 @@ struct Level {
 
 // Returns the distinct deltas of the increments in `pool`, from the smallest to the largest.
 std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
-  // There are usually many increments, but only a few distinct deltas. So most duplicates can be
-  // skipped cheaply, by comparing each delta with the first kFew elements of the list. This leaves
-  // little to sort. Any remaining duplicates are removed after sorting.
+  // There are usually many increments, but only a few distinct deltas. To have less to sort, skip a
+  // delta if it is already among the first kFew elements of the list. Any other duplicates are
+  // removed after sorting.
   std::vector<uint64_t> deltas;
   constexpr size_t kFew = 16;
   for (const PoolOp& op : pool) {
@@ -86,12 +86,12 @@ std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
   return deltas;
 }
 
-// Implements fill_chain(), which explains rises of the counter by increments whose outcome is
-// unknown. Each element of `stages` describes one rise, and the class handles them in order.
+// Implements fill_chain(): finds unanswered increments that explain why the counter rose. Each
+// element of `stages` describes one rise, and the class handles them in order.
 //
-// A rise can have several explanations. A rise of at least 7, for example, may come from seven
-// increments by 1, or from one increment by 10. Only later rises show which explanation is right,
-// so the class keeps several of them.
+// A rise can have several explanations. For example, a rise of at least 7 may come from seven
+// increments by 1, or from one increment by 10. The class keeps both explanations, because only
+// later rises show which one is right.
 class ChainFiller {
  public:
   ChainFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
@@ -126,10 +126,9 @@ class ChainFiller {
   }
 
  private:
-  // A partial solution: a choice of increments that meets all requirements up to stages_[stage]. It
-  // extends the partial solution nodes_[parent] by further increments. `height` is the value that
-  // the counter then has, as an unsigned number. used_by() tells how many increments of each size
-  // were chosen.
+  // A partial solution: a choice of increments that explains the rises of the counter up to and
+  // including stages_[stage]. It consists of the solution nodes_[parent] and some further
+  // increments. `height` is the value to which all these increments raise the counter.
   struct Node {
     uint32_t parent;
     uint32_t stage;
@@ -144,8 +143,9 @@ class ChainFiller {
 
   uint32_t* used_by(uint32_t node) { return used_.data() + size_t{node} * levels_.size(); }
 
-  // Lets the search use all increments that were invoked by the time `limit`. An increment that was
-  // invoked later cannot explain a value that the counter already had at that time.
+  // Makes the increments that were invoked by the time `limit` available to the search. Later
+  // increments stay unavailable, because they cannot explain a value that the counter had before
+  // they were invoked.
   void release(int64_t limit) {
     while (released_ < pool_.size() && pool_[released_].invoke <= limit) {
       ++level_of(pool_[released_].delta).released_count;
@@ -158,20 +158,21 @@ class ChainFiller {
     by_height_.clear();
   }
 
-  // Returns true if the requirement stages_[s] need not be checked, because meeting the next
-  // requirement meets this one, too. For example, the counter must reach 5 by time 10, and 8 by
-  // time 20, with no successful operation in between. If no increment was invoked between 10 and
-  // 20, any increments that raise the counter to 8 were already available at time 10.
+  // Returns true if stages_[s] can be skipped, because any solution for the next stage also
+  // satisfies this one. For example, the counter must reach 5 by time 10, and 8 by time 20. If no
+  // increment was invoked between these times, the increments that raise it to 8 could all have run
+  // by time 10. This works only if no successful operation lies between the two stages.
   bool is_implied_by_next(uint32_t s) const {
     if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
   }
 
-  // Extends the partial solution `node` with increments that raise the counter as far as
-  // stages_[stage_index] requires. If the stage allows a range of values, the function tries the
-  // smallest sufficient multiple of each delta. For example, if the counter must rise by at least
-  // 7, and the deltas are 1 and 10, it tries to add 7 and to add 10. Each success becomes a new
-  // partial solution. Returns false if the budget ran out.
+  // Extends the partial solution `node` so that it raises the counter as far as
+  // stages_[stage_index] requires. Returns false if the budget ran out.
+  //
+  // There can be several ways to do this, and each becomes a new partial solution. For example, if
+  // the counter must rise by at least 7, and the deltas are 1 and 10, the function tries to add 7
+  // and to add 10. In general, it rounds the rise up to a multiple of each delta.
   bool expand(uint32_t node, uint32_t stage_index) {
     const Stage& stage = stages_[stage_index];
     const uint64_t height = std::max(nodes_[node].height, stage.from);
@@ -193,10 +194,12 @@ class ChainFiller {
     return true;
   }
 
-  // Tries to raise the counter from `from` by exactly `amount`, with increments that the partial
-  // solution `node` has not used yet. It takes the largest ones first: for 12, it prefers 10 + 1 +
-  // 1 to twelve times 1. The result is a new partial solution, which is stored in by_height_ unless
-  // one that is at least as good reaches the same value. Returns false only if the budget ran out.
+  // Tries to extend the partial solution `node` with unused increments that raise the counter from
+  // `from` by exactly `amount`. Large increments are used first: for 12, the function prefers 10 +
+  // 1 + 1 to twelve increments by 1.
+  //
+  // The new solution is stored in by_height_, unless an equally good or better one is already
+  // there. Returns false only if the budget ran out.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
     if (!budget_.spend() || !budget_.make_room(used_, levels_.size()) ||
         !budget_.make_room(nodes_, 1)) {
@@ -229,18 +232,19 @@ class ChainFiller {
     return budget_.spend(comparison_count / kComparisonsPerState);
   }
 
-  // Adds the partial solution `candidate` to `others`, a list of the best known ways to raise the
-  // counter to the same value. Removes the solutions that are worse than `candidate`, and returns
-  // true. If the list already has a solution that is at least as good, changes nothing and returns
-  // false.
+  // Decides whether the partial solution `candidate` is worth keeping. `others` holds the best
+  // solutions so far that raise the counter to the same value. If one of them is at least as good
+  // as `candidate`, the function returns false. Otherwise it adds `candidate` to `others`, removes
+  // the solutions that are worse, and returns true.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
-      // If `other` is at least as good, `candidate` is not needed. This early return cannot leave
-      // the list half changed, because the loop has not removed anything yet. Anything worse than
-      // `candidate` is also worse than `other`, and the list never holds a solution together with a
-      // better one.
+      // If `other` is at least as good, `candidate` is not needed.
+      //
+      // It is safe to return in the middle of the loop, because nothing has been removed yet. A
+      // solution that is worse than `candidate` is also worse than `other`, so it cannot still be
+      // in the list.
       if (leaves_finer(other, candidate)) return false;
       if (!leaves_finer(candidate, other)) others[kept++] = other;
     }
@@ -249,10 +253,10 @@ class ChainFiller {
     return true;
   }
 
-  // Returns true if the partial solution `a` is at least as good as `b`. As when paying with coins,
-  // it is better to spend large increments and keep small ones. For example, ten unused increments
-  // by 1 can later explain any rise from 1 to 10, but one increment by 10 cannot. The top of this
-  // file has the exact definition.
+  // Returns true if the partial solution `a` is at least as good as `b`. A solution is better if it
+  // uses large increments and leaves small ones for later, just as small change is more useful than
+  // a large coin. Ten increments by 1 can explain any later rise from 1 to 10, but one increment by
+  // 10 cannot. The top of this file has the exact definition.
   // REQUIRES: the increments of both solutions have the same sum, which is below 2^64.
   bool leaves_finer(uint32_t a, uint32_t b) {
     uint64_t sum_a = 0;
@@ -265,9 +269,8 @@ class ChainFiller {
     return true;
   }
 
-  // Writes the solution that ends at nodes_[node] into `filling`. The solution consists of the
-  // increments with an unknown outcome that the search has chosen, in the order in which they are
-  // applied.
+  // Writes the solution nodes_[node] into `filling`: the unanswered increments that the search has
+  // chosen, in the order in which they are applied.
   void collect(uint32_t node, Filling& filling) {
     std::vector<uint32_t> path;
     for (uint32_t n = node; n != 0; n = nodes_[n].parent) path.push_back(n);
@@ -300,12 +303,12 @@ class ChainFiller {
   // levels_. A cell says how many increments with that delta the solution uses. The table is stored
   // row by row.
   std::vector<uint32_t> used_;
-  // The partial solutions that the search will extend next, as positions in nodes_. Each is a
-  // choice of increments that explains all jumps in the counter's value before the current jump.
+  // The partial solutions that the search will extend next, as positions in nodes_. Each of them
+  // explains all rises of the counter that the search has handled so far.
   std::vector<uint32_t> frontier_;
-  // Collects the partial solutions that satisfy the current requirement in stages_, grouped by the
-  // value to which they raise the counter. Each solution is a position in nodes_. When the search
-  // moves on to the next requirement, these solutions become the new frontier_.
+  // The partial solutions that the search has found for the current stage, as positions in nodes_.
+  // They are grouped by the counter value that they reach. When the stage is done, they are copied
+  // to frontier_.
   std::map<uint64_t, std::vector<uint32_t>> by_height_;
 };
 

@@ -31,14 +31,15 @@
 
 namespace tally::sim::checker {
 
-// A rise of the counter that increments with an unknown outcome must explain. For example, one read
-// returns 5, and the next successful operation is a read that returns 8 at time 100. These
-// increments must then have added 3 by time 100.
+// A rise of the counter that no successful operation explains. For example, a read returns 5, and
+// the next successful operation is a read that returns 8 at time 100. Unanswered increments must
+// then have added 3 by time 100.
 //
-// `from`, `low` and `high` are values of the counter, converted by MonotoneSolver::height().
+// `from`, `low` and `high` are counter values, stored as unsigned numbers (see
+// MonotoneSolver::height()).
 struct Stage {
-  // The value of the counter after the last successful operation before this stage. Increments with
-  // an unknown outcome must raise the counter from here.
+  // The value at which the rise begins. The previous successful operation left the counter at this
+  // value.
   uint64_t from;
   // The counter must reach a value between `low` and `high`, both inclusive. The two are equal if
   // the exact value is known, for example because a read returned it.
@@ -47,9 +48,9 @@ struct Stage {
   // The time by which the counter must have reached a value between `low` and `high`. Increments
   // that were invoked later cannot have contributed.
   int64_t limit;
-  // Says where in the history the counter must rise: just before the successful operation with this
-  // number. These operations are sorted by value and numbered from 0. With 10 operations, for
-  // example, 3 means between operations 2 and 3, and 10 means after the last one.
+  // The number of successful operations that come before this rise. For example, 3 means that the
+  // counter rose between the third and the fourth successful operation, in the order of their
+  // values.
   uint32_t item;
 
   bool is_exact() const { return low == high; }
@@ -63,30 +64,30 @@ struct PoolOp {
   uint32_t index;  // position in the history
 };
 
-// The result of fill_chain() and fill_any(): the increments with an unknown outcome that are
-// assumed to have taken effect. For example, if the counter rose from 5 to 8 and no successful
-// operation explains this, the result may contain an increment by 1 and an increment by 2.
+// The result of fill_chain() and fill_any(): the unanswered increments that they have chosen to
+// explain the rises of the counter. For a rise from 5 to 8, for example, these could be an
+// increment by 1 and an increment by 2.
 struct Filling {
   // The chosen increments, in the order in which they take effect. Each element is the position of
   // an increment in the history.
   std::vector<uint32_t> ops;
-  // Divides `ops` into consecutive ranges, one for each Stage. ends[i] is the position in `ops` at
-  // which the range of stage i ends. For example, {2, 3} means that stage 0 uses ops[0] and ops[1],
-  // and stage 1 uses ops[2].
+  // Says which increments in `ops` belong to which stage. The increments of stage i end just before
+  // ops[ends[i]]. For example, {2, 3} means that stage 0 uses ops[0] and ops[1], and stage 1 uses
+  // ops[2].
   std::vector<uint32_t> ends;
 };
 
-// Says where fill_chain() or fill_any() has failed. `stage` is a position in their argument
-// `stages`. Its meaning depends on the result:
-// - kViolation: no choice of increments satisfies all stages up to and including this one.
-// - kUndecided: the budget ran out at this stage.
+// Says at which of their `stages` fill_chain() or fill_any() has failed.
+// - If the function returned kViolation, no choice of increments satisfies this stage together with
+//   all earlier ones.
+// - If it returned kUndecided, the budget ran out at this stage.
 struct FillFailure {
   uint32_t stage = 0;
 };
 
-// Returns true if the fast function fill_chain() can handle the increments in `pool`, whose outcome
-// is unknown. This is the case if each delta divides the next larger one, as with 1, 10 and 100, or
-// if all deltas are equal.
+// Returns true if each delta in `pool` divides the next larger one, as with 1, 10 and 100. This
+// includes the case that all deltas are equal. The fast function fill_chain() works only for such
+// deltas.
 bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 
 // Finds out which increments in `pool` took effect, although their clients never learned the

@@ -38,20 +38,19 @@
 namespace tally::sim::checker {
 namespace {
 
-// Limits the work of some_subset_fits(), which tests whether some of the available increments add
-// up to a given sum. The test is skipped if it would need more than this many operations on 64-bit
-// words, which take about a tenth of a second.
+// The maximum number of 64-bit operations that some_subset_fits() may perform, which is about a
+// tenth of a second of work. If its test would need more, the test is skipped.
 constexpr uint64_t kSubsetWorkMax = 200'000'000;
 // The maximum number of dead ends that the search remembers. A dead end is a situation from which
 // the search had to backtrack. Remembering it saves exploring it a second time, but costs memory.
 constexpr size_t kDeadEndCountMax = 1'000'000;
-// The search may take only a limited number of steps. Some of its work loops over all the different
-// deltas (AnyFiller::classes_). Such a loop is charged as one step for every 1024 deltas, because
-// that takes about the same time.
+// Looping over this many elements of AnyFiller::classes_ takes about as long as one step of the
+// search. The search uses this number to charge such loops to its budget of steps.
 constexpr uint64_t kClassesPerState = 1024;
 
-// All increments with an unknown outcome that have the same delta. They are interchangeable, so the
-// search uses them in the order of their invocation, and only counts them.
+// A group of unanswered increments with the same delta, such as all increments by 10. They are
+// interchangeable, so the search always takes the oldest unused one, and only has to remember how
+// many it has used.
 struct Class {
   uint64_t delta;
   std::vector<uint32_t> indexes;  // positions in the history, sorted by invocation
@@ -73,12 +72,13 @@ struct Pass {
   // The maximum number of combinations of increments that the search tries for one jump in the
   // counter's value.
   size_t choice_max;
-  // Limits the search to recent increments, which saves time. With 64, for example, it explains a
-  // jump in the counter's value using only the deltas of the last 64 increments invoked before the
-  // jump. This is usually enough, because most increments take effect soon after their invocation.
+  // To save time, the search combines only the deltas of this many recent increments. With 64, for
+  // example, it looks at the last 64 increments that were invoked before the counter's value
+  // jumped. This is usually enough, because most increments take effect soon after their
+  // invocation.
   //
-  // The limit does not apply to the last increment of a combination: if 3 is still missing, the
-  // search simply looks up an increment by 3.
+  // The increment that completes a sum may be older: if 3 is still missing, any unused increment by
+  // 3 will do.
   size_t recent_max;
   // How many times the search may backtrack in this pass. After that, it starts again with the next
   // pass in kPasses, which has higher limits.
@@ -120,17 +120,17 @@ struct Frame {
   bool tries_all = false;
 };
 
-// The unused increments with one delta, for example all increments by 6. The search tries to
-// combine them with smaller increments to reach a certain sum. `divisor` and `total` let it see
-// early that this is impossible. For example, increments by 6 and 4 have the common divisor 2, so
-// they can never add up to 7.
+// All unused increments with one delta, for example all increments by 6. `divisor` and `total`
+// summarise these increments together with all smaller ones. With this summary, the search can see
+// early that a sum is out of reach. For example, increments by 6 and 4 are all even, so they can
+// never add up to 7.
 struct Suffix {
   uint32_t cls;
   uint64_t left;  // the number of unused increments in this class
   uint64_t delta;
-  // The greatest common divisor of all unused deltas up to and including `delta`. Any sum of them
-  // is a multiple of this number. For example, with only 4 and 6 left, it is 2, so the search need
-  // not try to reach an odd sum.
+  // The greatest common divisor of `delta` and all smaller deltas that are still available. Every
+  // sum of these deltas is a multiple of it. For example, with the deltas 4 and 6 it is 2, so the
+  // search need not try to reach an odd sum.
   uint64_t divisor;
   // The sum of all unused increments that have this delta or a smaller one. If the counter must
   // rise by more than this sum, these increments are not enough, and the search need not try them.
@@ -218,10 +218,10 @@ class AnyFiller {
     return Answer::kOk;
   }
 
-  // Begins work on the next jump in the counter's value. Pushes a frame onto the search's stack,
-  // with the combinations of increments that add up to this jump. If the search has been in the
-  // same situation before and has failed, the frame gets no combinations, so the search backtracks
-  // at once. Returns false if the budget ran out.
+  // Moves the search on to the next jump in the counter's value: pushes a frame that lists the
+  // combinations of increments that could explain the jump. If the search has already failed in the
+  // same situation, the list stays empty, so that the search backtracks at once. Returns false if
+  // the budget ran out.
   bool enter(const Pass& pass) {
     const size_t stage = frames_.size();
     if (!budget_.hold(sizeof(Frame))) return false;
@@ -256,9 +256,10 @@ class AnyFiller {
     }
   }
 
-  // Switches to the next combination of increments for the current jump in the counter's value, and
-  // returns true. If all combinations have been tried, backtracks to the previous jump and returns
-  // false. Returns nullopt if the budget ran out.
+  // Tries the next combination of increments for the current jump in the counter's value. Returns:
+  // - true if there was another combination.
+  // - false if all have been tried. The search has then backtracked to the previous jump.
+  // - nullopt if the budget ran out.
   std::optional<bool> advance() {
     Frame& frame = frames_.back();
     if (frame.next > 0) take_back(frame.choices[frame.next - 1]);
@@ -280,12 +281,12 @@ class AnyFiller {
     return false;
   }
 
-  // Records that the search has found no solution from its current position, so that it does not
-  // try again from there. The record says which jump in the counter's value the search had reached,
-  // and which increments it had used up for earlier jumps.
+  // Remembers that the search has failed in its current situation, so that it need not try again. A
+  // situation consists of the jump that is to be explained, and the increments that earlier jumps
+  // have used up.
   //
-  // The records are only an optimisation. So the function adds no more once there are
-  // kDeadEndCountMax of them, or once they take half of the allowed memory.
+  // This only saves time. So the function does nothing once there are kDeadEndCountMax records, or
+  // once they take half of the allowed memory.
   void remember_dead_end() {
     constexpr uint64_t kOverheadBytes = 192;
     const uint64_t bytes = classes_.size() * sizeof(uint32_t) + kOverheadBytes;
@@ -298,17 +299,17 @@ class AnyFiller {
     dead_end_hashes_.insert({frames_.size() - 1, used_hash_});
   }
 
-  // Returns a hash for one increment by classes_[c].delta. The search adds up the hashes of all
-  // increments that it is using, which gives the same sum in any order. With this sum, it can
-  // quickly look up whether the same set of increments has already led to a dead end.
+  // Returns the hash of one increment from classes_[c]. The hash of a set of increments is the sum
+  // of their hashes, so it does not depend on the order in which the search chose them (see
+  // used_hash_).
   static uint64_t hash_of(uint32_t c) {
     const uint64_t bits = (uint64_t{c} + 1) * 0x9E3779B97F4A7C15U;
     return (bits ^ (bits >> 32)) * 0xD6E8FEB86659FD93U;
   }
 
-  // Returns how many increments of each delta the current partial solution uses, in the order of
-  // classes_. If this solution turns out to be a dead end, the search stores these numbers in
-  // dead_ends_, so that it does not try the same increments again.
+  // Returns, for each element of classes_, how many of its increments the search is using now.
+  // dead_ends_ stores such lists, so that the search can recognise a choice of increments that has
+  // already failed.
   std::vector<uint32_t> used_counts() const {
     std::vector<uint32_t> counts;
     counts.reserve(classes_.size());
@@ -327,9 +328,9 @@ class AnyFiller {
     return true;
   }
 
-  // Lists combinations of unused increments that add up to `amount`, which is the size of the
-  // current jump in the counter's value. The combinations are stored in the top frame of the stack,
-  // and `pass` limits their size and number. Returns false if the budget ran out.
+  // Finds combinations of unused increments that add up to `amount`, and stores them in the newest
+  // frame. `pass` limits how many combinations are stored, and how many increments each may have.
+  // Returns false if the budget ran out.
   bool list_choices(const Pass& pass, uint64_t amount) {
     const size_t single = class_of(amount);
     if (single < classes_.size() && classes_[single].delta == amount &&
@@ -387,9 +388,9 @@ class AnyFiller {
       choice.push_back({suffix.cls, static_cast<uint32_t>(count)});
       rest -= count * suffix.delta;
     }
-    // `choice` may have grown, so charge its memory to the budget. An estimate is enough: the frame
-    // is charged for the size of `choice` or for its other memory, whichever is larger. That is at
-    // least half of the true total.
+    // `choice` may have grown, so charge its memory to the budget. A rough estimate is good enough:
+    // make sure that the frame has been charged at least the size of `choice`. The estimate is
+    // never less than half of the frame's true size.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
@@ -429,9 +430,9 @@ class AnyFiller {
     return static_cast<size_t>(it - suffixes_.begin());
   }
 
-  // Prepares the search for increments that add up to `amount`. Fills suffixes_ with the deltas of
-  // all unused increments that are smaller than `amount`, largest first. Returns how many deltas it
-  // has examined, so that the caller can charge this work to the budget.
+  // Fills suffixes_ with the unused increments that are smaller than `amount`, grouped by delta and
+  // largest first. Returns how many deltas it has examined, so that the caller can charge this work
+  // to the budget.
   uint64_t list_suffixes(uint64_t amount) {
     suffixes_.clear();
     const size_t end = class_of(amount);
@@ -448,10 +449,11 @@ class AnyFiller {
     return end;
   }
 
-  // Fills candidates_ with the deltas from which the search may build the sum `amount`, largest
-  // first. For example, if `amount` is 10 and unused increments by 3, 7 and 12 exist, the
-  // candidates are 7 and 3. Only the deltas of the newest pass.recent_max increments are
-  // considered. Returns an upper limit for the number of increments in the sum.
+  // Fills candidates_ with the deltas that could be part of the sum `amount`, largest first. For
+  // example, if `amount` is 10 and there are unused increments by 3, 7 and 12, the candidates are 7
+  // and 3. The function looks only at the newest pass.recent_max increments.
+  //
+  // Returns the maximum number of increments that the sum can consist of.
   uint64_t list_candidates(const Pass& pass, uint64_t amount) {
     candidates_.clear();
     if (released_ > pass.recent_max) {
@@ -472,8 +474,8 @@ class AnyFiller {
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
-    // A combination can have one increment more than left_count, because its last increment need
-    // not come from candidates_. The search picks that one from all deltas, to complete the sum.
+    // Add 1 for the increment that completes the sum. That increment may have any delta, so it need
+    // not be among the left_count increments in candidates_.
     return kept == 0 ? 0 : left_count + 1;
   }
 
@@ -521,18 +523,17 @@ class AnyFiller {
     return true;
   }
 
-  // Returns how many increments from classes_[c] are already in choice_. A class holds the
-  // increments that have the same delta, and choice_ is the combination of increments that extend()
-  // is building.
+  // Returns how many increments from classes_[c] are already part of choice_, the combination that
+  // extend() is building.
   uint32_t taken_of(size_t c) const {
     return static_cast<uint32_t>(std::count_if(choice_.begin(), choice_.end(),
                                                [&](const Part& part) { return part.cls == c; }));
   }
 
-  // A quick test that can prove a violation. It looks at a single jump in the counter's value,
-  // stages_[stage], and may use every increment that was invoked in time, as if no other jump
-  // needed any. Returns false if even then no combination adds up to the jump. Returns true if one
-  // does, or if the test would take too long.
+  // Tests whether the jump in stages_[stage] could be explained if it were the only jump, so that
+  // it could use every increment that was invoked early enough. Returns false if even then no
+  // increments add up to the jump, which proves a violation. Returns true if some do, or if the
+  // test would take too long.
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
     std::vector<uint64_t> counts(classes_.size(), 0);
@@ -540,9 +541,10 @@ class AnyFiller {
       if (op.invoke > stages_[stage].limit) break;
       if (op.delta <= amount) ++counts[class_of(op.delta)];
     }
-    // To make the test faster, combine equal increments into groups of 1, 2, 4 and so on, plus one
-    // group for the rest. For example, 10 equal increments become only four summands: groups of 1,
-    // 2, 4 and 3. No sum is lost, because these groups can be combined to any number from 0 to 10.
+    // To make the test faster, merge equal increments into groups of 1, 2, 4 and so on. For
+    // example, 10 equal increments become four groups, of the sizes 1, 2, 4 and 3 (the remainder).
+    // The possible sums stay the same, because any number from 0 to 10 can be made from these four
+    // sizes.
     std::vector<uint64_t> summands;
     uint64_t divisor = 0;
     for (size_t c = 0; c < classes_.size(); ++c) {
@@ -600,9 +602,9 @@ class AnyFiller {
   // The stack of the backtracking search, with one frame for each jump in the counter's value that
   // the search has reached. The last frame belongs to the jump that it is trying to explain now.
   std::vector<Frame> frames_;
-  // The situations from which the search has already failed, so that it need not explore them
-  // again. For example, {4, {2, 0}} means that there is no solution from stages_[4] onwards if the
-  // earlier stages have used two increments from classes_[0], and none from classes_[1].
+  // The situations in which the search has already failed, so that it need not explore them again.
+  // For example, {4, {2, 0}} means: the search reached stages_[4] after it had used two increments
+  // from classes_[0] and none from classes_[1], and found no solution from there.
   std::set<std::pair<size_t, std::vector<uint32_t>>> dead_ends_;
   // The same entries as in dead_ends_, but with each list of numbers replaced by its hash value.
   // Hash values are much faster to compare than lists, so the search looks here first, and looks
@@ -610,25 +612,21 @@ class AnyFiller {
   std::set<std::pair<size_t, uint64_t>> dead_end_hashes_;
   // The memory that dead_ends_ and dead_end_hashes_ take, in bytes.
   uint64_t dead_end_bytes_ = 0;
-  // A hash of the increments that the current partial solution uses: the sum of hash_of() over all
-  // of them. The search looks it up in dead_end_hashes_ to see whether it has already failed with
-  // the same increments.
+  // A hash of the increments that the search is using now: the sum of hash_of() over all of them.
+  // It lets the search check quickly whether the same increments have already led to a dead end.
   uint64_t used_hash_ = 0;
-  // The deltas that the search may combine to explain the current jump in the counter's value. For
-  // a jump by 12, these could be 10, 5 and 1. Each delta is stored as its position in classes_. The
-  // last pass of the search does not use this list, but suffixes_.
+  // The deltas that the search may combine to explain the current jump in the counter's value, as
+  // positions in classes_. For a jump by 12, these could be the deltas 10, 5 and 1. The last pass,
+  // which tries every combination, uses suffixes_ instead.
   std::vector<uint32_t> candidates_;
-  // The unused increments, grouped by delta, that the search may combine to explain the current
-  // jump in the counter's value. This list is for the search's last attempt, which tries every
-  // combination. The earlier, quicker attempts use candidates_.
+  // The increments that are available to explain the current jump in the counter's value, grouped
+  // by delta and largest first. Only the last pass of the search uses this list. The earlier,
+  // quicker passes use candidates_.
   std::vector<Suffix> suffixes_;
-  // How far this attempt of the search has come: the position in stages_ of the latest rise of the
-  // counter that it could not explain with any combination of increments. If the search fails, the
-  // message to the user names this rise.
+  // The combination of increments that extend() is building.
   Choice choice_;
-  // How far this attempt of the search has got: the position in stages_ of the highest jump in the
-  // counter's value that it could not explain. If the search fails, the error message names this
-  // jump.
+  // The latest jump in the counter's value that the current pass could not explain, as a position
+  // in stages_. If the search fails, the error message names this jump.
   size_t worst_stage_ = 0;
   // True if the current attempt of the search has skipped some combinations to save time. If the
   // attempt then finds no solution, this does not prove that there is none.

@@ -41,9 +41,9 @@ constexpr unsigned bit(Field field) { return 1u << field; }
 constexpr unsigned kAlways = bit(kClient) | bit(kSeq) | bit(kOp) | bit(kCounter) | bit(kInvoke) |
                              bit(kReturn) | bit(kStatus);
 
-// Returns the field with the name `key`, or kFieldCount if there is no such field. The fields of a
-// line usually come in the same order, so the caller can guess which field comes next. The function
-// compares `key` with the field `guess` first, which usually saves the search.
+// Returns the field with the name `key`, or kFieldCount if there is none. `guess` is the field that
+// the caller expects. It is tried first, which usually saves a search, because most lines list
+// their fields in the same order.
 Field field_named(std::string_view key, unsigned guess) {
   if (guess < kFieldCount && kFieldNames[guess] == key) return static_cast<Field>(guess);
   for (unsigned field = 0; field < kFieldCount; ++field) {
@@ -125,8 +125,7 @@ class LineReader {
 
   static std::string broken_json() { return "not valid JSON; the line may be cut or damaged"; }
 
-  // Returns the value that the file contains, in quotes. Error messages use it to say what they
-  // found instead of the expected value.
+  // Returns the JSON value as it is written in the file, in quotes, for use in an error message.
   static std::string found(ondemand::value value) { return excerpt(value.raw_json_token()); }
 
   template <class Integer>
@@ -136,9 +135,9 @@ class LineReader {
                        8 * sizeof(Integer), std::is_unsigned_v<Integer> ? " from 0 up" : "");
   }
 
-  // Reads a string that must be one of `words`, and sets `out` to the matching enum value: `first`
-  // for words[0], the enum value after `first` for words[1], and so on. Returns an error message,
-  // or an empty string on success.
+  // Reads a string that must be one of `words`, and sets `out` to the matching enum value. `words`
+  // lists the names of the enum's values in order, beginning with the name of `first`. Returns an
+  // error message, or an empty string on success.
   template <class Enum, size_t kCount>
   static std::string read_word(Field name, ondemand::value value,
                                const std::array<std::string_view, kCount>& words, Enum first,
@@ -285,9 +284,9 @@ class LineCutter {
   uint64_t line_number_ = 0;
 };
 
-// Returns the number of lines in `text`, including empty lines. The result is used to reserve
-// memory for the operations. This loop is faster than std::count, which would need a tenth of the
-// total time for reading a history.
+// Returns the number of lines in `text`, including empty ones, so that the caller can reserve
+// memory for the operations. The function avoids std::count, which is slower: it would take a tenth
+// of the time for reading a history.
 size_t count_lines(std::string_view text) {
   size_t count = 1;
   for (size_t at = text.find('\n'); at != text.npos; at = text.find('\n', at + 1)) ++count;
@@ -305,13 +304,12 @@ uint64_t line_of(std::string_view text, size_t position) {
   return cutter.line_number();
 }
 
-// A quick check that no client has used a sequence number twice, or has had two operations open at
-// once. While the file is read, the class compares each operation with the previous one of the same
-// client. The new operation must have a higher number, and must begin after the previous one has
-// returned.
+// Checks quickly that no client has reused a sequence number, or has had two operations open at
+// once. Each operation must have a higher number than the client's previous one in the file, and
+// must begin after that one has returned.
 //
-// If this check fails, the lines of the file may just be out of order. The slower find_conflict()
-// then sorts the history and decides.
+// A failed check does not prove an error, because the lines of the file may just be out of order.
+// The slower find_conflict() then decides.
 class LaneWatch {
  public:
   void add(const Operation& operation) {
@@ -409,8 +407,8 @@ Conflict find_overlap(const History& history) {
   };
   Conflict found;
   // The loop visits each client's operations in the order of their invocation. `longest` is the
-  // position of the one that returns last, among those visited so far. If the next operation
-  // overlaps any of them, it overlaps this one, so a single comparison is enough.
+  // operation with the latest return so far. It is enough to compare the next operation with this
+  // one: if it begins after `longest` has returned, all the others have returned, too.
   size_t longest = 0;
   for (const size_t position : positions) {
     const Operation& a = history[longest];
@@ -448,8 +446,9 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
   LineReader reader;
   LineCutter cutter(text);
   LaneWatch watch;
-  // simdjson reads a few bytes beyond the end of each line. Near the end of `text`, it would thus
-  // read outside the buffer. Such a line is first copied into this string, with spaces after it.
+  // simdjson reads a few bytes beyond the end of each line. For a line near the end of `text`,
+  // these bytes would be outside the buffer. So such a line is first copied into this string, and
+  // padded with spaces.
   std::string padded;
   std::string_view line;
   while (cutter.next(line)) {
@@ -466,8 +465,9 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
     }
     watch.add(out.back());
   }
-  // Check whether the operations contradict each other, even if the loop has stopped at an invalid
-  // line. Such a conflict comes earlier in the file than that line, so it is the error to report.
+  // Look for conflicts between the operations that were read. Do this even if the loop has stopped
+  // at an invalid line: a conflict would be earlier in the file, and the first error is the one to
+  // report.
   if (watch.in_order()) return error.empty();
   const Conflict conflict = find_conflict(out);
   if (conflict.reason.empty()) return error.empty();

@@ -88,10 +88,9 @@ class Picture {
     return std::binary_search(result_.culprits.begin(), result_.culprits.end(), index);
   }
 
-  // Chooses where to draw the line that connects the bars of the operations in the order in which
-  // they took effect. The line must touch each bar, and must never run backwards in time. For each
-  // bar, the function computes the leftmost and the rightmost point that allow this, and chooses
-  // the middle between them.
+  // Places the line that connects the operations in the order in which they took effect. The line
+  // must touch the bar of each operation, and must never run backwards in time. This leaves a range
+  // of possible points on each bar, and the function chooses the middle of the range.
   void place_path() {
     int64_t earliest = 0;
     int64_t value = options_.initial;
@@ -267,9 +266,9 @@ class Picture {
         escaped(label_of(op)));
   }
 
-  // Draws the line that connects the bars of the operations, and returns the SVG code for the dots
-  // on this line. The caller must draw the bars next, and the dots last. In this order, the line
-  // does not cross the labels of the bars, and the bars do not hide the dots.
+  // Draws the line that connects the bars of the operations. The dots on the line are not drawn
+  // yet, but returned as SVG code. The caller draws the bars over the line, so that it does not
+  // cross their labels, and then the dots over the bars.
   std::string append_path() {
     if (steps_.empty()) return {};
     out_ += "<path class=\"path\" d=\"";

@@ -11,8 +11,8 @@ namespace {
 // The minimum width of the picture in pixels. A short history is stretched to this width.
 constexpr int64_t kWidthMin = 1080;
 
-// Returns the time between two places on the time axis, in nanoseconds. Longer times than 2^50 ns
-// (13 days) are reduced to 2^50 ns, so that later calculations cannot overflow.
+// Returns the time between two places on the time axis, in nanoseconds. The result is capped at
+// 2^50 ns (13 days), so that later calculations cannot overflow.
 uint64_t distance(const Axis::Place& a, const Axis::Place& b) {
   const uint64_t gap = static_cast<uint64_t>(b.time) - static_cast<uint64_t>(a.time);
   return std::min(gap, uint64_t{1} << 50);
@@ -91,9 +91,10 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
     for (const size_t index : ending[i]) {
       const int64_t needed = begin_of(history[index]) + label_width(history[index]);
       places_[i].end = std::max(places_[i].end, needed);
-      // This operation's bar now reaches `needed`, so that its label fits. Bars that begin at this
-      // time must move right as well, or they would overlap it. But if this operation itself begins
-      // at this time, leave `begin` alone: moving it would take away the room for the label.
+      // The bar of this operation ends at `needed`, so that its label fits. Move the bars that
+      // begin at this time to the right, so that they do not overlap it. Skip this if the operation
+      // itself begins at this time, because moving its own left edge would leave no room for the
+      // label.
       if (invoke_of(history[index]) != places_[i].time) {
         places_[i].begin = std::max(places_[i].begin, needed);
       }

@@ -21,16 +21,15 @@ class Axis {
     // The x-coordinate at which the bars of operations that are invoked at this time begin, in
     // pixels.
     int64_t begin;
-    // The x-coordinate of the right edge of the bars that end at this time, in pixels. It usually
-    // equals `begin`. But if an operation is invoked and returns at the same instant, its bar would
-    // have no width, so `end` is moved to the right to make room for the label.
+    // The x-coordinate at which the bars of operations that return at this time end, in pixels. It
+    // usually equals `begin`. It lies further right if an operation is invoked and returns at the
+    // same instant, because that bar still needs room for its label.
     int64_t end;
   };
 
-  // `shown` lists the operations to draw, as positions in the history. `clock_error` is the maximum
-  // error of the clocks that recorded the times, in nanoseconds. The bar of each operation is
-  // extended by this much time on both sides, so that it covers the whole period in which the
-  // operation can have been in progress.
+  // Creates an axis for the operations in `shown`, which are positions in the history. The recorded
+  // times may be wrong by up to `clock_error` nanoseconds, so each bar is extended by this much on
+  // both sides.
   Axis(const History& history, const std::vector<size_t>& shown, int64_t clock_error);
 
   // Returns the x-coordinate at which the operation's bar begins, in pixels.
@@ -40,8 +39,9 @@ class Axis {
   int64_t end_of(const Operation& op) const {
     return op.return_ns ? places_[place_of(return_of(op))].end : width_ - kMargin / 2;
   }
-  // Returns the greatest x-coordinate at which the operation can have taken effect. If its outcome
-  // is unknown, this is the right edge of the picture, even if the client stopped waiting earlier.
+  // Returns the x-coordinate of the latest moment at which the operation can have taken effect.
+  // This is normally the end of its bar. An unanswered operation can take effect even after its
+  // client has stopped waiting, so the result is then the right edge of the picture.
   int64_t effect_end_of(const Operation& op) const {
     return op.status == Operation::Status::kUnknown ? width_ - kMargin / 2 : end_of(op);
   }

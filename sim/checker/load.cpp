@@ -142,9 +142,10 @@ class Loader {
     return true;
   }
 
-  // Records what a rejected increment proves about the counter's value. For example, if an
-  // increment by 5 with the bounds 0 and 10 was rejected, the value was not between -5 and 5. A
-  // rejection because of an overflow is treated like one because of a bound.
+  // Records what a rejected increment proves about the counter's value. For example, an increment
+  // by 5 with the bounds 0 and 10 succeeds at any value from -5 to 5. If it was rejected, the value
+  // was outside this range. A missing bound is replaced by the limit of a 64-bit integer, which
+  // covers overflows.
   bool load_rejected(uint32_t index) {
     const Operation& op = history_[index];
     const Wide low = std::max<Wide>(Wide{lower_of(op)} - op.delta, kValueMin);

@@ -22,11 +22,11 @@ struct Grouping {
   // come first, then the operations on counter 1, and so on.
   std::vector<uint32_t> order;
   // For each counter, the position in `order` at which its operations begin. For example, the
-  // operations on counter 3 are at the positions from starts[3] to starts[4] - 1. To make this work
-  // for the last counter, too, an extra element at the end holds the size of `order`.
+  // operations on counter 3 begin at starts[3] and end just before starts[4]. An extra element at
+  // the end holds the size of `order`.
   std::vector<uint32_t> starts;
-  // The number of operations that succeeded or were rejected. Every linearization (an order of the
-  // operations that explains all answers) must contain all of them.
+  // The number of operations that succeeded or were rejected. A linearization must contain all of
+  // them, whereas it may leave out unanswered operations.
   uint64_t answered_count = 0;
   // The number of operations whose outcome is unknown.
   uint64_t unknown_count = 0;
@@ -39,9 +39,9 @@ struct Grouping {
 
 Grouping group_by_counter(const History& history);
 
-// Fills `ops` with the operations on the given counter. Returns kOk, or kViolation if the answer to
-// one of these operations is impossible, whatever the other operations did. In that case, `why`
-// names this operation.
+// Fills `ops` with the operations on the given counter, and returns kOk. If an operation has an
+// answer that can never be correct, such as a result outside its own bounds, the function returns
+// kViolation instead, and `why` names the operation.
 Answer load_counter(const History& history, const CheckOptions& options, const Grouping& grouping,
                     size_t counter, CounterOps& ops, Explanation& why);
 

@@ -38,10 +38,10 @@ struct Completed {
 
 // An increment that the server rejected, because the new value would have been out of bounds.
 //
-// A rejection rules out some values of the counter. For example, an increment by 5 with the bounds
-// 0 and 10 succeeds whenever the counter is between -5 and 5. If it was rejected, the counter
-// cannot have been in this range at that moment. The range is stored in forbidden_low and
-// forbidden_high, both inclusive. It is empty (low > high) if the increment could never succeed.
+// A rejection tells us which values the counter did not have. For example, an increment by 5 with
+// the bounds 0 and 10 succeeds at any value from -5 to 5. If it was rejected, the counter was
+// outside this range. forbidden_low and forbidden_high are the ends of the range, both inclusive.
+// If the increment could never succeed, the range is empty (low > high).
 struct Rejected {
   int64_t forbidden_low;
   int64_t forbidden_high;
@@ -72,9 +72,8 @@ struct CounterOps {
   std::vector<Rejected> rejected;
   std::vector<Ambiguous> ambiguous;
   // `has_positive` is true if the counter may have risen, and `has_negative` is true if it may have
-  // fallen. Successful increments and those with an unknown outcome set these flags, but rejected
-  // increments do not. A counter that moves in only one direction can usually be judged much
-  // faster, without a search.
+  // fallen. If only one of them is true, the counter can usually be judged much faster, without a
+  // search. Rejected increments do not set these flags, because they did not change the counter.
   bool has_positive = false;
   bool has_negative = false;
 

@@ -96,9 +96,9 @@ void MonotoneSolver::load_pool() {
 //   values.
 bool MonotoneSolver::sweep() {
   uint64_t at = initial_;
-  // Among the operations visited so far, the one that was invoked last: its invocation time and its
-  // position. All remaining operations took effect after it, so none of them can have returned
-  // before it was invoked.
+  // The latest invocation time among the operations visited so far, and the position of that
+  // operation. The loop uses them to check that the order of the values agrees with the order in
+  // time.
   int64_t invoke_max = kTimeMin;
   uint32_t latest_item = 0;
   for (uint32_t p = 0; p < item_count_; ++p) {
@@ -108,11 +108,11 @@ bool MonotoneSolver::sweep() {
       if (pool_.empty()) return explain_unproduced(p, at);
       gaps_.push_back({.item = p, .from = at, .to = pre(p)});
     }
-    // The values show that operation `p` happened after all operations visited so far. So it is a
-    // violation if `p` returned before one of them was even invoked.
+    // The counter's values show that operation `p` took effect after all operations visited so far.
+    // That is impossible if `p` returned before one of them was invoked.
     //
-    // Reads of the same value could have happened in any order. They cannot fail this check against
-    // each other, because they are visited in the order in which they were invoked.
+    // Reads of the same value may take effect in any order. They cause no false alarm here, because
+    // the loop visits them in the order of their invocation.
     if (op.ret < invoke_max) return explain_order(latest_item, p);
     if (op.invoke > invoke_max) {
       invoke_max = op.invoke;
@@ -137,16 +137,16 @@ bool MonotoneSolver::sweep() {
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
   const bool at_end = gap.item == item_count_;
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
-    // This refused increment adds no requirement. It proves that the counter had reached at least
-    // `gap.to` by the time the increment returned, and the caller has already lowered `limit` to
-    // that time or an earlier one.
+    // Skip this refused increment, because it tells us nothing new. It proves that the counter had
+    // reached `gap.to` when the increment returned. The caller has already taken this into account
+    // in `limit`.
     --*next_late;
   }
   while (*next_late > 0 && refusals_[late_[*next_late - 1]].high >= gap.from) {
     const Refusal& refusal = refusals_[late_[--*next_late]];
     // A refused increment proves that the counter had reached a certain value by a certain time.
-    // Skip it if stages_ already requires more. For example, the counter only grows here, so "at
-    // least 7 by time 10" already implies "at least 5 by time 20".
+    // Skip it if stages_ already has a stricter requirement. For example, "at least 7 by time 10"
+    // makes "at least 5 by time 20" unnecessary, because the counter only grows.
     if (refusal.ret >= limit && !stages_.empty()) continue;
     limit = refusal.ret;
     stages_.push_back({.from = gap.from,
@@ -157,13 +157,12 @@ void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) 
   }
 }
 
-// Finds the rises of the counter that only increments with an unknown outcome can explain. For
-// example, one operation left the value 5, and the next one found 8. A refused increment can prove
-// such a rise, too. Each rise is stored in stages_ as a requirement, such as "the counter must have
-// reached 8 by time 100".
+// Fills stages_ with the rises of the counter that unanswered increments must explain, such as "the
+// counter rose from 5 to 8 by time 100". A rise shows when one operation leaves the value 5 and the
+// next one finds 8. It can also show when an increment is refused because the counter is too high.
 //
-// The function works from the last rise to the first, because each time limit depends on all later
-// operations.
+// The function works from the last rise to the first, because the time limit of a rise depends on
+// all later operations.
 Answer MonotoneSolver::plan_stages() {
   size_t next_late = late_.size();
   const uint64_t top = height_after(item_count_);
@@ -201,10 +200,10 @@ Answer MonotoneSolver::plan_stages() {
   return check_bounds();
 }
 
-// Checks whether this algorithm can handle the bounds of the increments with an unknown outcome.
+// Checks whether the bounds of the unanswered increments are simple enough for this algorithm.
 // Returns kOk if both of the following are true:
-// - The lower bounds cannot have made any of these increments fail.
-// - The upper bounds are all equal, or too high to matter.
+// - All lower bounds are too low to matter.
+// - All upper bounds are too high to matter, or they are all equal.
 //
 // Otherwise returns kNotApplicable, and the slower search in search.h must judge the counter.
 Answer MonotoneSolver::check_bounds() const {
@@ -214,9 +213,9 @@ Answer MonotoneSolver::check_bounds() const {
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 
-// Decides which increments with an unknown outcome took effect, and stores them in filling_. They
-// must meet every requirement in stages_, such as "the counter rose from 5 to 8 by time 100". If
-// that is impossible, or if the budget runs out, the function writes an explanation to why_.
+// Chooses unanswered increments that explain all rises of the counter in stages_, and stores them
+// in filling_. If there are no such increments, or if the budget runs out, the function writes an
+// explanation to why_.
 Answer MonotoneSolver::fill() {
   if (stages_.empty()) return Answer::kOk;
   // Look for a simple violation first: the counter has jumped above the upper bounds of all
@@ -235,12 +234,12 @@ Answer MonotoneSolver::fill() {
   return answer;
 }
 
-// Chooses increments with an unknown outcome that meet every requirement in `stages`, such as "the
-// counter rose from 5 to 8 by time 100". There are two algorithms:
+// Chooses unanswered increments that explain the rises of the counter in `stages`. The function
+// uses one of two algorithms:
 // - fill_chain() is fast, but needs deltas that divide one another, such as 1, 10 and 100.
-// - fill_any() accepts any deltas, but needs exact values: "rose to 8", and not "to at least 6".
+// - fill_any() accepts any deltas, but must know exactly how far the counter rose each time.
 //
-// Returns kNotApplicable if neither fits. The general search in search.h must then judge the
+// Returns kNotApplicable if neither can be used. The search in search.h must then judge the
 // counter.
 Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& budget,
                                    Filling& filling, FillFailure& failure) const {
@@ -251,10 +250,10 @@ Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& bud
   return fill_any(stages, pool_, budget, filling, failure);
 }
 
-// Appends the linearization to `order`. The successful operations come in the order of the
-// counter's values. Where the value jumps, the increments with an unknown outcome that explain the
-// jump are inserted. Each refused increment is placed where the counter had a value that explains
-// the refusal.
+// Appends the linearization to `order`. It is built in three steps:
+// 1. Take the successful operations in the order of their values.
+// 2. Wherever the value jumps, insert the unanswered increments that explain the jump.
+// 3. Insert each refused increment at a point where the counter's value explains the refusal.
 void MonotoneSolver::write(Linearization& order) const {
   Linearization base;
   Linearization& out = refusals_.empty() ? order : base;

@@ -1,6 +1,5 @@
-// Decides whether the history of a counter is linearizable, for counters that only grow or only
-// fall. All increments of such a counter have the same sign, including the increments with an
-// unknown outcome.
+// Decides whether the history of a counter is linearizable, if the counter only grows or only
+// falls. That is, all increments that may have succeeded must have the same sign.
 #pragma once
 
 #include "sim/checker/budget.h"

@@ -1,9 +1,8 @@
 // Explains in words what is wrong with the history of a counter that only grows or only falls.
 // There are two kinds of explanation:
 // - Two operations contradict each other.
-// - The value has jumped, for example from 5 to 8, and the increments with an unknown outcome
-//   cannot add up to the difference. The explanation lists those that began early enough to have
-//   contributed.
+// - The value has jumped, for example from 5 to 8, but no unanswered increments add up to the
+//   difference. The explanation lists the unanswered increments that were available.
 #include <fmt/format.h>
 
 #include "sim/checker/monotone_solver.h"
@@ -78,10 +77,9 @@ bool MonotoneSolver::explain_never_reached(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(item(p).index);
-  // The message below says that the increment was refused because the counter was too high. If the
-  // counter started at refusal.low or above, no other reason is possible, so the two operations
-  // alone prove the violation. If it started lower, the proof also needs other operations, which
-  // show that the counter was no longer too low.
+  // The two operations prove the violation on their own only if the increment must have been
+  // refused because the counter was too high. That is certain if the counter started at refusal.low
+  // or above, since it was then never too low. Otherwise the proof needs further operations.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
@@ -90,12 +88,12 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   return false;
 }
 
-// Explains a violation in which an increment was refused because the counter was too low, although
-// the counter was already high enough. For example, an increment by 1 with the lower bound 5 was
-// refused after a read had returned 7.
+// Explains a violation in which an increment was refused although the counter was already high
+// enough for it. For example, an increment by 1 with the lower bound 5 was refused after a read had
+// returned 7.
 //
-// The increment must succeed once the counter has reached refusal.low. item(below) is the first
-// successful operation whose result is at least that high.
+// item(below) is the first successful operation that left the counter high enough, that is, at
+// refusal.low or above.
 void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
   why_.blame(refusal.index);
   std::string proof;
@@ -121,8 +119,8 @@ void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below)
       proof.empty() ? "it must have been" : proof);
 }
 
-// Returns the part of a message that says why the counter must have reached the value stage.low. An
-// example is "client 3 seq 7 (...) was refused, so the value had passed 9 by then".
+// Returns the part of an error message that says how we know that the counter reached the value
+// stage.low. An example is "client 3 seq 7 (...) was refused, so the value had passed 9 by then".
 std::string MonotoneSolver::explain_goal(const Stage& stage) {
   if (stage.is_exact() && stage.item < item_count_) {
     why_.blame(item(stage.item).index);
@@ -137,17 +135,18 @@ std::string MonotoneSolver::explain_goal(const Stage& stage) {
   return fmt::format("the value {} must be reached", value_at(stage.low));
 }
 
-// Returns words for an error message that say where the counter's value stage.from came from. They
-// describe the successful operation that left the counter at this value. If no successful operation
-// comes before `stage`, the result is "its starting value".
+// Describes the successful operation that left the counter at the value stage.from, for use in an
+// error message. Returns "its starting value" if there is no such operation, because the counter
+// still had its initial value.
 std::string MonotoneSolver::explain_from(const Stage& stage) {
   if (stage.item == 0) return "its starting value";
   why_.blame(item(stage.item - 1).index);
   return words(item(stage.item - 1).index);
 }
 
-// Returns the words for a violation message that say by when the counter must have risen, such as "
-// before client 3 seq 7 (...) returned". Returns an empty string if `stage` has no time limit.
+// Returns the part of an error message that says by when the counter must have risen, such as
+// "before client 3 seq 7 (...) returned", with a space in front. Returns an empty string if `stage`
+// has no time limit.
 std::string MonotoneSolver::explain_limit(const Stage& stage) {
   if (stage.limit == kTimeMax) return {};
   for (uint32_t p = stage.item; p < item_count_; ++p) {
@@ -163,11 +162,10 @@ std::string MonotoneSolver::explain_limit(const Stage& stage) {
   return fmt::format(" by time {}", stage.limit);
 }
 
-// Finds out how many of the early stages can be left out of a violation's explanation. Each stage
-// is a requirement such as "the counter must reach 8 by time 100". Often the last few stages are
-// impossible even without the earlier ones. So the function briefly tests the last 1, 2, 4, ...
-// stages up to `last`. It returns the position at which the first impossible series begins, or 0 if
-// it finds none.
+// Returns the first stage that the explanation of a violation has to mention. Often the last few
+// stages are impossible on their own, and the earlier ones would only make the message longer. So
+// the function tests the last 1, 2, 4, ... stages up to `last`, until they prove to be impossible.
+// It returns 0 if these quick tests prove nothing.
 // REQUIRES: the stages from 0 to `last` cannot be satisfied together.
 uint32_t MonotoneSolver::first_stage_to_fail(uint32_t last) const {
   CheckOptions options;

@@ -18,18 +18,17 @@ namespace tally::sim::checker {
 
 inline constexpr uint64_t kHeightMax = ~uint64_t{0};
 
-// An increment that the server refused, because the new value would have been out of bounds. It
-// would have succeeded from every value in [low, high], so the refusal proves that the counter was
-// outside this range. For example, if an increment by 1 with the bounds 0 and 8 was refused, the
-// counter was not between -1 and 7.
+// An increment that the server refused, because the new value would have been out of bounds. For
+// example, an increment by 1 with the bounds 1 and 8 succeeds at any value from 0 to 7. If it was
+// refused, the counter must have been outside this range.
 //
-// `low` and `high` are stored as unsigned numbers (see MonotoneSolver::height()).
+// `low` and `high` are the ends of the range, stored as unsigned numbers (see
+// MonotoneSolver::height()).
 struct Refusal {
-  // What the refusal says about the counter. The increment would have succeeded at any value from
-  // `low` to `high`.
-  // - kEarly: the increment came too early. The counter was still below `low`.
-  // - kLate: the increment came too late. The counter was already above `high`.
-  // - kFree: the counter can never be in that range, so the refusal says nothing.
+  // Why the increment was refused. It would have succeeded at any value from `low` to `high`.
+  // - kEarly: the counter was still below `low`.
+  // - kLate: the counter was already above `high`.
+  // - kFree: the counter can never be in this range, so the increment would be refused at any time.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
   uint64_t low;
   uint64_t high;
@@ -72,9 +71,10 @@ class MonotoneSolver {
   }
 
  private:
-  // Converts a value of the counter into an unsigned number, its height, which grows as the counter
-  // moves on. If the counter only grows, 8 has a greater height than 5. If it only falls, 5 has a
-  // greater height than 8. This lets one algorithm handle both kinds of counters.
+  // Converts a value of the counter into an unsigned number, called its height. For a growing
+  // counter, greater values have greater heights. For a falling counter, the order is reversed.
+  // Heights therefore never decrease over time, and one algorithm can handle both kinds of
+  // counters.
   uint64_t height(int64_t value) const {
     const uint64_t up = static_cast<uint64_t>(value) ^ (uint64_t{1} << 63);
     return upside_down_ ? ~up : up;
@@ -87,8 +87,8 @@ class MonotoneSolver {
   const Completed& item(uint32_t p) const { return ops_.completed[keys_[p].slot]; }
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(item(p).post); }
-  // Returns the value of the counter after the first `count` successful operations in sorted order,
-  // or the initial value if `count` is 0. The result has been converted with height().
+  // Returns the value that the counter has after the first `count` successful operations, as an
+  // unsigned number (see height()). If `count` is 0, this is the initial value.
   uint64_t height_after(uint32_t count) const { return count == 0 ? initial_ : post(count - 1); }
   std::string words(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return upside_down_ ? "falls" : "grows"; }
@@ -134,14 +134,14 @@ class MonotoneSolver {
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // Each increment in pool_ has an upper bound, above which it cannot raise the counter. These are
-  // the smallest and the greatest of those bounds, as unsigned numbers (see height()). If the two
-  // are equal, all the increments have the same bound, and the history is easier to judge.
+  // The smallest and the greatest upper bound among the increments in pool_, as unsigned numbers
+  // (see height()). If the two are equal, all these increments have the same upper bound, which
+  // makes the history easier to judge.
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
-  // True if the lower bounds of the increments in pool_ can be ignored. This is the case if each
-  // increment would satisfy its lower bound when applied to the initial value. The counter only
-  // grows, so the increment then satisfies this bound at all later values, too.
+  // True if the lower bounds of the increments in pool_ can be ignored, because even the counter's
+  // initial value is high enough for all of them. The counter only grows, so all later values are
+  // high enough, too.
   bool pool_lower_harmless_ = true;
   std::vector<Gap> gaps_;
   std::vector<Refusal> refusals_;
@@ -152,10 +152,9 @@ class MonotoneSolver {
   // deadlines_[p] is the time by which the first p successful operations must have taken effect.
   // The vector is empty if no increment was refused.
   //
-  // Any answer that belongs after these operations sets such a deadline. For example, suppose that
-  // they raise the counter to 5. If an increment was refused at time 100 because the counter was
-  // above 7, they must have taken effect by time 100. The same is true if a later successful
-  // operation returned at time 100. The earliest of these times is stored.
+  // For example, suppose that these operations raise the counter to 5. A read that returned 7 must
+  // come after them, and so must an increment that was refused because the counter was above 7. The
+  // deadline is the earliest time at which any such later operation returned.
   std::vector<int64_t> deadlines_;
   std::vector<Stage> stages_;
   Filling filling_;

@@ -10,8 +10,8 @@
 
 namespace tally::sim::checker {
 
-// Finds the first successful operation after which the counter was at least `h`. Returns its
-// position among the operations sorted by value, or item_count_ if there is none.
+// Returns the position of the first successful operation that left the counter at `h` or above, or
+// item_count_ if there is none. Use item() to get the operation at this position.
 // REQUIRES: `h` is a counter value that height() has converted to an unsigned number.
 uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   uint32_t low = 0;
@@ -27,12 +27,12 @@ uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   return low;
 }
 
-// Fills refusals_ with the refused increments, and guesses for each whether the counter was too low
-// or too high for it. The guess is "too low", unless the counter was high enough from the start.
-// settle_refusals() corrects wrong guesses later.
+// Fills refusals_, and guesses why each increment was refused: because the counter was too low, or
+// because it was too high. The guess is "too low" whenever that is possible. settle_refusals()
+// corrects wrong guesses later.
 //
-// If the counter can never have been too low or too high for an increment, refusing it was a
-// violation. The function then explains this and returns false.
+// If neither reason is possible, the refusal is a violation. The function then writes an
+// explanation and returns false.
 bool MonotoneSolver::classify_refusals() {
   refusals_.reserve(ops_.rejected.size());
   for (const Rejected& op : ops_.rejected) {
@@ -55,13 +55,12 @@ bool MonotoneSolver::classify_refusals() {
   return true;
 }
 
-// Computes the latest time at which each successful operation can have happened, and stores these
-// times in deadlines_. Refused increments can make a deadline earlier. For example, suppose that a
-// refusal at time 100 proves that the counter was already above 5. Then the increment from 5 to 6
-// must have happened by time 100. Such refusals are collected in late_.
+// Fills deadlines_ with the times by which the successful operations must have taken effect.
+// Refused increments can set such deadlines. For example, if a refusal at time 100 proves that the
+// counter was above 5, the increment from 5 to 6 must have taken effect by time 100. The function
+// collects these refusals in late_.
 //
-// If an operation was invoked only after such a refusal had returned, explains the violation and
-// returns false.
+// Returns false and explains the violation if an operation was invoked only after its deadline.
 bool MonotoneSolver::compute_deadlines() {
   late_.clear();
   for (uint32_t r = 0; r < refusals_.size(); ++r) {
@@ -78,9 +77,8 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_.size();
-  // Lowers `deadline` to the earliest time by which a refused increment proves that the counter was
-  // above `h`. Like all values here, `h` is a result of height(), so that a falling counter looks
-  // like a growing one.
+  // Looks for refused increments that prove that the counter was above `h`. If one of them returned
+  // before `deadline`, its return becomes the new deadline.
   auto take_thresholds_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_[--next]];
@@ -99,20 +97,20 @@ bool MonotoneSolver::compute_deadlines() {
     take_thresholds_above(pre(p));
     if (item(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
     deadline = std::min(deadline, item(p).ret);
-    // Increments with an unknown outcome may have raised the counter just before operation `p`. For
-    // example, the previous operation left it at 5, and `p` found it at 8. If a refused increment
-    // proves that the counter was above 5, that previous operation must have taken effect before
-    // the refused increment returned.
+    // Do the same for the operations before `p`. They may have left a lower value than `p` found,
+    // such as 5 instead of 8, because unanswered increments can lie in between. So a refusal that
+    // proves that the counter was above 5 sets a deadline for them, although it may set none for
+    // `p`.
     take_thresholds_above(height_after(p));
     deadlines_[p] = deadline;
   }
   return true;
 }
 
-// Decides for each refused increment whether the counter was still too low for its bounds (kEarly)
-// or already too high (kLate). Returns kViolation if both explanations contradict the other
-// operations. Returns kNotApplicable if this fast algorithm cannot decide, so that the general
-// search in search.h is needed.
+// Decides why each increment was refused: because the counter was still too low (kEarly), or
+// because it was already too high (kLate). Returns kViolation if neither reason fits the other
+// operations. Returns kNotApplicable if the case is too hard for this fast algorithm. The search in
+// search.h must then decide.
 Answer MonotoneSolver::settle_refusals() {
   if (refusals_.empty()) return Answer::kOk;
   for (;;) {
@@ -157,9 +155,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // `reached` is the first operation that raised the counter high enough for this increment to be
-    // refused. Such an operation always exists, unless fill() has a bug. In that case, skip the
-    // increment here: verify_linearization() will reject the resulting order.
+    // `reached` is the operation that made the counter too high for the refused increment. It can
+    // be missing only if fill() has a bug. It is safe to ignore that here, because
+    // verify_linearization() will later reject the wrong order.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);
@@ -169,9 +167,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
     if (p > 0 && item(p - 1).index == base[i]) points[i] = std::min(points[i], item(--p).ret);
     if (i + 1 < base.size()) points[i] = std::min(points[i], points[i + 1]);
   }
-  // Says where a refused increment belongs in the linearization: at the moment `time`. If other
-  // operations are placed at exactly the same moment, the increment comes after them if `behind` is
-  // true, and otherwise before them.
+  // The moment at which a refused increment is placed in the linearization. `behind` breaks ties:
+  // if it is true, the increment comes after the other operations at this moment, and otherwise
+  // before them.
   struct Place {
     int64_t time;
     uint32_t index;

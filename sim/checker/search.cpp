@@ -44,9 +44,9 @@
 namespace tally::sim::checker {
 namespace {
 
-// The beam search keeps only the best few states after each step. This is how many it keeps if the
-// outcome of every increment is known. Such a history has few possible orders, so two states are
-// usually enough. If the search gets stuck, it tries again with more.
+// How many states the beam search keeps after each step if the history has no unanswered
+// increments. Such a history has few possible orders, so two states are usually enough. If the
+// search gets stuck, it tries again with more.
 constexpr size_t kWidthMinCertain = 2;
 // The maximum beam width, which is the number of states that the beam search keeps after each step.
 // If the search gets stuck even with this width, an exhaustive search takes over.
@@ -111,17 +111,16 @@ class Search {
   }
 
  private:
-  // A copy of the search's states after `depth` steps, to which the search can return when it gets
-  // stuck. `complete` is true if the search had tried every possibility up to that step, so that
-  // every valid order of the operations passes through one of these states.
+  // A copy of the search's states after `depth` steps. The search can return to it when it gets
+  // stuck. `complete` is true if the search had skipped no possibility up to that step.
   struct Snapshot {
     Layer layer;
     size_t depth;
     bool complete;
   };
 
-  // Saves memory by forgetting the order of operations that led to each state in `layer`. The
-  // search can continue from these states, and records the order of later operations as usual.
+  // Frees the records of which operations led to the states in `layer`. The states themselves
+  // remain usable, and the search keeps recording the operations that it applies after them.
   // REQUIRES: the caller has already saved the order that led to these states.
   void forget_trails(Layer& layer) {
     space_.reset_trails();
@@ -130,19 +129,19 @@ class Search {
 
   bool spend(uint64_t state_count = 1) { return budget_.spend(state_count); }
 
-  // Returns the amount to charge to the search's budget for trying combinations of increments with
-  // an unknown outcome in `state`. This costs much more than a normal step, because
-  // expand_directed() tries each possible next operation with each kind of such increment.
+  // Returns how much of the budget it costs to try combinations of unanswered increments in
+  // `state`. The cost can be high, because expand_directed() pairs every operation that could come
+  // next with every group of equal increments.
   uint64_t several_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
-  // Called when only one state is left in layer_, and every valid order of the operations must go
-  // through it. The search then never has to go back to an earlier point. So this function appends
-  // the operations that led to the state to `order`, and deletes the snapshots that were saved for
-  // going back.
-  // REQUIRES: layer_ has exactly one state.
+  // Makes the state in layer_ the new starting point of the search, which will never go back to an
+  // earlier state. The function appends the operations that led to the state to `order`, and
+  // deletes all snapshots.
+  // REQUIRES: layer_ has exactly one state, and every valid order of the operations goes through
+  // it.
   void make_final(size_t depth, Linearization& order) {
     space_.copy(layer_, final_);
     if (space_.is_full()) return;
@@ -153,9 +152,9 @@ class Search {
     while (!snapshots_.empty()) drop_last_snapshot();
   }
 
-  // Reports progress, and frees memory if necessary. The search records the order of operations
-  // that led to each state. If these records have grown large, the function deletes those that no
-  // remaining state needs.
+  // Reports progress, and frees memory if necessary. The search records which operations led to
+  // each state. When these records grow large, the function deletes the records of states that the
+  // search has dropped.
   void tidy_up() {
     budget_.settled(layer_.states[0].next - layer_.states[0].pending_count);
     if (!space_.trails_are_many()) return;
@@ -164,11 +163,11 @@ class Search {
     space_.keep_trails(layers);
   }
 
-  // Looks in layer_ for a finished state, which is one that has put all answered operations into a
-  // valid order. If there is one, appends this linearization to `order` and returns true.
+  // Checks whether a state in layer_ has put all answered operations into a valid order. If so,
+  // appends this order to `order` and returns true.
   //
-  // The exhaustive search also calls this function when its budget runs out, so that it does not
-  // miss a finished state that it has just created.
+  // The exhaustive search also calls this function when its budget runs out, in case its very last
+  // step has found a solution.
   bool is_found(Linearization& order) const {
     for (const State& state : layer_.states) {
       if (!space_.is_done(state)) continue;
@@ -178,14 +177,15 @@ class Search {
     return false;
   }
 
-  // Runs a beam search with wider and wider beams, until it finds a linearization, proves that
-  // there is none, or gives up.
+  // Runs the beam search, which keeps only the most promising states after each step. Whenever it
+  // gets stuck, it goes back and tries again with more states. It ends when it finds a
+  // linearization, proves that there is none, or gives up.
   PassEnd run_beams(Linearization& order) {
     space_.copy(final_, layer_);
     size_t depth = 0;
-    // The greatest depth at which the search has got stuck so far. When the search gets stuck, it
-    // goes back and tries again with more states per step. That is slow, so it does this only until
-    // it has passed this depth.
+    // The furthest step at which the search has got stuck so far. After getting stuck, the search
+    // goes back and keeps more states per step, which is slow. Once it has passed this step, it
+    // returns to the normal number of states.
     size_t trouble_depth = 0;
     size_t attempt_count = 0;
     bool complete = !space_.has_ambiguous();
@@ -230,9 +230,8 @@ class Search {
     snapshots_.push_back({{}, depth, complete});
     space_.copy(layer_, snapshots_.back().layer);
     if (!space_.is_full()) return;
-    // There was not enough memory to copy the layer. Drop the incomplete copy and some older ones,
-    // and continue. This is safe, because the copies are only points to which the search can return
-    // when it gets stuck. With fewer of them, it may have to go back further.
+    // There was not enough memory for the new snapshot. Drop it, free some older ones, and
+    // continue. Losing snapshots is safe: if the search gets stuck, it just has to go back further.
     drop_last_snapshot();
     space_.set_full(false);
     thin_out_snapshots();
@@ -255,10 +254,9 @@ class Search {
     snapshots_.pop_back();
   }
 
-  // Takes the search back by at least `distance` steps after it has got stuck. Restores the newest
-  // saved states that are old enough. If there are none, restores final_, the earliest point to
-  // which the search can return. Sets `*depth` to the restored step, and `*complete` to whether
-  // every possibility had been tried up to that step.
+  // Takes the search back by at least `distance` steps after it has got stuck. The function
+  // restores the newest snapshot that is old enough, or final_ if there is none. It also resets
+  // `*depth` and `*complete` to the values that they had at that point.
   void go_back(size_t distance, size_t* depth, bool* complete) {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
@@ -269,12 +267,12 @@ class Search {
     *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
   }
 
-  // Advances the search by one step: fills next_layer_ with the states that can follow the states
-  // in layer_. Returns false if the search has used up its budget.
+  // Advances the search by one step: fills next_layer_ with the states that can follow those in
+  // layer_. Returns false if the budget ran out.
   //
-  // Some operations can be explained only by combining several increments with an unknown outcome.
-  // This is slow, so the function tries it only if `several` is true, or if it finds no next state
-  // otherwise.
+  // Some answers can be explained only by combining several unanswered increments, which is slow.
+  // If `several` is true, the function always tries such combinations. Otherwise it tries them only
+  // when it finds no other way to continue.
   bool expand_beam(size_t width, bool several) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -285,9 +283,8 @@ class Search {
     const size_t state_count = layer_.states.size();
     const uint32_t spent_cap = spent_cap_of(next_layer_, width);
     for (size_t s = 0; s < layer_.states.size(); ++s) {
-      // The first loop has called expand_completed() only for the first `state_count` states. Since
-      // then, expand_directed() may have appended more states to layer_, and these need the same
-      // call.
+      // expand_directed() below can append new states to layer_. The first loop has not seen these
+      // states, so call expand_completed() for them here.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
       if (layer_.states[s].spent_count >= spent_cap) continue;
       if (several && !spend(several_cost(layer_.states[s]))) return false;
@@ -301,10 +298,10 @@ class Search {
     return true;
   }
 
-  // Returns how many increments with an unknown outcome a new state may use at most. The search
-  // keeps only the `width` states that have used the fewest, so a state that uses more is not worth
-  // creating. For example, if `width` is 3 and the states in `layer` have used 0, 1, 2 and 5, the
-  // result is 2. If `layer` has fewer than `width` states, there is no limit.
+  // Returns how many unanswered increments a new state may use and still be worth creating. The
+  // search keeps only the `width` states that have used the fewest. For example, if `width` is 3
+  // and the states in `layer` have used 0, 1, 2 and 5, the result is 2. There is no limit while
+  // `layer` has fewer than `width` states.
   uint32_t spent_cap_of(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
     spent_counts_.clear();
@@ -314,9 +311,9 @@ class Search {
     return *last;
   }
 
-  // The exhaustive search: it tries every possible next operation in every state, and discards no
-  // state to save time. It need not start at the beginning of the history. It starts from final_,
-  // because every valid order of the operations is known to go through that state.
+  // Runs the exhaustive search, which tries every possible next operation in every state. It starts
+  // from the state in final_ instead of the beginning of the history, because every valid order is
+  // known to go through that state.
   PassEnd run_exact(Linearization& order) {
     while (!snapshots_.empty()) drop_last_snapshot();
     space_.free(layer_);
@@ -358,9 +355,9 @@ class Search {
     return *best;
   }
 
-  // Returns the part of the history that the search has not put in order yet: all operations except
-  // those in `beginning`. The result is a history of its own, whose initial value is the counter's
-  // value after `beginning`.
+  // Returns the operations that remain after `beginning`, the part that the search has already put
+  // in order. They form a history of their own, in which the counter starts with the value that
+  // `beginning` left.
   CounterOps ops_from_final(const Linearization& beginning) const {
     if (beginning.empty()) return input_;
     Linearization done = beginning;
@@ -376,12 +373,12 @@ class Search {
     return rest;
   }
 
-  // Returns a few operations that contradict each other, to explain a violation to the user.
-  // Returns an empty list if it finds none. The operations in `beginning` are left out, because
-  // they already have a valid order.
+  // Returns a few operations that contradict each other, or an empty list if it finds none. They
+  // are used to explain a violation to the user. The function ignores the operations in
+  // `beginning`, which already have a valid order.
   //
-  // The function first examines the history only up to the time at which the search got stuck. If
-  // it finds nothing there, it also examines later operations.
+  // It first examines the history up to the time at which the search got stuck. Only if it finds
+  // nothing there does it include later operations.
   std::vector<uint32_t> find_contradiction_behind(const Linearization& beginning) const {
     const CounterOps rest = ops_from_final(beginning);
     const State& state = furthest();
@@ -441,8 +438,8 @@ class Search {
         others.empty() ? "" : "; also open then: " + describe_list(history, others));
   }
 
-  // Writes the reason for the verdict "undecided", for the case that the budget ran out before the
-  // search could take its first step.
+  // Explains why the verdict is "undecided": the budget ran out before the search could take its
+  // first step.
   void explain_too_large() {
     const uint32_t first = space_.ops()[0].index;
     why_->blame(first);
@@ -468,9 +465,8 @@ class Search {
   const CounterOps& input_;
   const size_t beam_width_;
   const size_t width_min_;
-  // The number of steps between two snapshots, which are copies of the current states of the
-  // search. If the search gets stuck, it can continue from a snapshot instead of starting again
-  // from the beginning.
+  // The search saves a snapshot of its states once every this many steps. If it gets stuck, it can
+  // continue from a snapshot instead of starting again.
   const size_t snapshot_distance_;
   // How many steps the search goes back when it gets stuck for the first time. If it gets stuck
   // again at the same point, it goes back further each time.
@@ -478,9 +474,9 @@ class Search {
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
-  // The last state through which every valid order of the operations is known to pass. The search
-  // never backtracks beyond this state, so the operations that led to it have already been written
-  // to the result. The layer contains only this one state.
+  // The earliest state to which the search can still go back. Every valid order of the operations
+  // is known to go through this state, so the operations before it have already been written to the
+  // result. The layer contains no other state.
   Layer final_;
   size_t final_depth_ = 0;
   Layer layer_;

@@ -6,9 +6,9 @@
 namespace tally::sim {
 namespace {
 
-// The maximum number of operations in the picture of a history. For a linearizable history, this
-// limit counts only the operations that took effect. The picture may then show others as well, such
-// as failed ones, up to 2 * kShownMax in total.
+// The maximum number of operations in the picture of a history. The picture of a linearizable
+// history may have up to twice as many: this many operations that took effect, plus others that did
+// not, such as failed ones.
 constexpr size_t kShownMax = 300;
 // If there is a violation, the picture shows at most this many operations before and after each
 // operation that is involved in it.

@@ -16,8 +16,8 @@ namespace tally::sim {
 struct Segment {
   std::string_view counter;
   std::vector<size_t> shown;  // sorted by invocation
-  // The beginning of the order of operations that the checker has found. The report draws a line
-  // through these operations. Empty if the verdict is not kOk.
+  // The first operations of the linearization, in the order in which they took effect. The picture
+  // connects them with a line. Empty if the verdict is not kOk.
   std::vector<size_t> path;
   size_t counter_op_count = 0;  // the number of operations on this counter in the whole history
   bool other_counters = false;  // true if the history has other counters, which are not drawn

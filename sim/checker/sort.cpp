@@ -14,18 +14,18 @@ constexpr size_t kDigitCount = size_t{1} << kDigitBits;
 // radix sort.
 constexpr size_t kRadixCountMin = 4096;
 
-// Returns true if `a` must be sorted before `b`. The operation that saw the smaller value of the
-// counter comes first. If the values are equal, reads come before increments. Any remaining tie is
-// broken by the order in the history.
+// Returns true if `a` must be sorted before `b`. Operations are sorted by the value that the
+// counter had before them. For equal values, reads come before increments. Otherwise, the
+// operations keep their order from the history.
 bool key_before(const SortKey& a, const SortKey& b) {
   if (a.pre != b.pre) return a.pre < b.pre;
   if (a.is_increment != b.is_increment) return a.is_increment < b.is_increment;
   return a.slot < b.slot;
 }
 
-// Performs one pass of a radix sort, which sorts the keys by one digit. The digit consists of the
-// kDigitBits bits of (pre - low) that start at bit `shift`. The pass is stable: keys with equal
-// digits keep their order.
+// Performs one pass of a radix sort: copies the keys from `from` to `to`, sorted by one digit of
+// `pre - low`. The digit is kDigitBits bits wide and begins at bit `shift`. Keys with equal digits
+// keep their order.
 void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint64_t low,
                 uint32_t shift) {
   std::array<uint32_t, kDigitCount> cursors{};
@@ -45,9 +45,9 @@ void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint
 // Sorts the keys by (pre, is_increment) in linear time, with a radix sort.
 // REQUIRES: all values of `pre` lie between `low` and `high`.
 void radix_sort(std::vector<SortKey>& keys, uint64_t low, uint64_t high) {
-  // Sort by the least important criterion first: move the reads before the increments. Then sort by
-  // one digit of `pre - low` at a time, from the lowest digit to the highest one that any key uses.
-  // Keys with equal digits keep their order, so each pass preserves the work of the earlier ones.
+  // A radix sort begins with the least important criterion, so first move the reads before the
+  // increments. Then sort by each digit of `pre - low`, from the lowest to the highest. No pass
+  // undoes the work of the earlier ones, because keys with equal digits keep their order.
   std::vector<SortKey> other(keys.size());
   size_t get_count = 0;
   for (const SortKey& key : keys) get_count += key.is_increment == 0;
@@ -61,8 +61,8 @@ void radix_sort(std::vector<SortKey>& keys, uint64_t low, uint64_t high) {
   }
 }
 
-// Sorts reads that returned the same value by their invocation time. The caller has already sorted
-// `keys` by counter value, which leaves only the order of these reads open.
+// Sorts each group of reads that returned the same value by invocation time.
+// REQUIRES: `keys` is already sorted by counter value, so that these reads are next to each other.
 void order_gets(const std::vector<Completed>& completed, std::vector<SortKey>& keys) {
   auto invoked_before = [&](const SortKey& a, const SortKey& b) {
     const int64_t x = completed[a.slot].invoke;

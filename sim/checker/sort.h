@@ -11,8 +11,8 @@ namespace tally::sim::checker {
 
 struct SearchOp;
 
-// Stands in for a successful operation while the operations are sorted by the counter's value
-// before them. These keys are smaller than the operations, and so faster to sort.
+// The fields of a successful operation that are needed to sort it by value. The code sorts these
+// keys instead of the operations, because they are smaller and so faster to move.
 struct SortKey {
   uint64_t pre;           // the value before the operation, as an unsigned number
   uint32_t is_increment;  // 1 for an increment, 0 for a read (get), so that reads come first
@@ -20,10 +20,11 @@ struct SortKey {
 };
 
 // Sorts the successful operations by the value that the counter had before them, and writes the
-// result to `keys`. For example, a read that returned 5 comes before an increment from 5 to 7, and
-// both come before a read that returned 7. Reads of the same value are sorted by invocation time.
-// For a falling counter, set `upside_down` to put the highest value first. Takes linear time if the
-// history is long and roughly in the order of time.
+// result to `keys`. For example, the order could be: a read of 5, an increment from 5 to 7, a read
+// of 7. Reads of the same value are sorted by invocation time.
+//
+// Set `upside_down` for a falling counter, to put the highest value first. The function takes
+// linear time for long histories that are roughly in the order of time.
 void sort_completed(const std::vector<Completed>& completed, bool upside_down,
                     std::vector<SortKey>& keys);
 

@@ -13,17 +13,16 @@ namespace {
 
 // A special value for positions in lists. It means that there is no such element.
 constexpr size_t kNone = ~size_t{0};
-// When a pending operation is applied, its element in scratch_pending_ is overwritten with this
-// value. The marked elements are later removed all together, which is faster than removing them one
-// by one.
+// Marks an element of scratch_pending_ whose operation has been applied. All marked elements are
+// later removed together, which is faster than removing them one by one.
 constexpr uint32_t kTaken = ~uint32_t{0};
 // A Layer with more states than this gets a hash table for finding duplicate states. With fewer
 // states, it is fast enough to compare a new state with each of them.
 constexpr size_t kUnhashedMax = 16;
 
-// Returns a hash that is used to find duplicate search states quickly. Two states get the same hash
-// if they have the same counter value and have applied the same answered operations. Increments
-// with an unknown outcome are not part of the hash.
+// Returns a hash of a search state, for finding duplicates quickly. The hash covers the counter's
+// value and the answered operations that the state has applied. It ignores which unanswered
+// increments the state has used.
 uint64_t hash_frontier(const State& state, const uint32_t* pending, size_t pending_count) {
   const uint64_t seed = static_cast<uint64_t>(state.value) * 0x9E3779B97F4A7C15U + state.next;
   return XXH3_64bits_withSeed(pending, pending_count * sizeof(uint32_t), seed);
@@ -72,9 +71,9 @@ void StateSpace::load_ops(const CounterOps& ops) {
                     .kind = Kind::kRejected});
   }
   sort_by_invocation(ops_);
-  // State::lateness adds up the return times of operations, which could overflow in nanoseconds. So
-  // each time is first shifted right by lateness_shift_ bits. Choose the smallest shift that is
-  // certain to keep the sum below 2^63.
+  // Choose lateness_shift_. State::lateness is a sum of many times, which could overflow if they
+  // were added in nanoseconds. So each time is first shifted to the right, by just enough bits to
+  // keep the sum below 2^63.
   uint64_t span = 0;
   for (const SearchOp& op : ops_) span = std::max(span, since_first_invoke(op.ret));
   const uint64_t share = (uint64_t{1} << 63) / std::max<uint64_t>(ops_.size(), 1);
@@ -117,18 +116,17 @@ void StateSpace::make_start(Layer& layer) {
   add_scratch(layer, 0);
 }
 
-// Completes the new state (scratch_) by applying every read and rejected increment that can come
-// next and agrees with the counter's value. These operations do not change the value, so there is
-// no reason to try them in different orders. Applying one can let later operations come next, so
-// the function repeats until there are no more.
+// Applies to the new state (scratch_) all reads and rejected increments that can come next and fit
+// the counter's value. They do not change the value, so the search need not try them in different
+// orders. The function loops, because applying one operation can allow later ones to come next.
 void StateSpace::settle() {
   do {
     enable();
   } while (take_observers());
 }
 
-// Finds the operations that may now be executed next, and adds them to scratch_pending_. An
-// operation must wait until all operations that returned before it was invoked have been executed.
+// Adds the operations that can now come next to scratch_pending_. Operation B can come next once
+// the search has applied every operation that returned before B was invoked.
 void StateSpace::enable() {
   if (!limit_holds_) {
     scratch_.limit = kTimeMax;
@@ -141,20 +139,20 @@ void StateSpace::enable() {
   }
 }
 
-// Applies the pending operations that only observe the counter and fit its current value, such as a
-// read that returned 5 when the counter is 5. Rejected increments are observers, too. The function
-// changes scratch_, the state that is being built.
+// Applies to the new state (scratch_) the pending operations that only confirm the counter's value.
+// If the counter is 5, these are the reads that returned 5, and the rejected increments that must
+// fail at 5.
 //
-// Returns true if it applied any operation. If it returns false, scratch_candidates_ lists the
-// successful increments that can come next.
+// Returns true if it applied any. If it returns false, scratch_candidates_ lists the successful
+// increments that can come next.
 bool StateSpace::take_observers() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
   }
   size_t match_count = 0;
-  // First make a quick selection, without branches for speed. Keep the operations that saw the
-  // counter at its current value, and all rejected increments. The second loop examines only these
-  // operations.
+  // First collect the operations that might fit: those that found the counter at its current value,
+  // and all rejected increments. This loop avoids branches, to be fast. The second loop then looks
+  // at these operations more closely.
   for (uint32_t i = 0; i < scratch_pending_.size(); ++i) {
     const SearchOp& op = ops_[scratch_pending_[i]];
     scratch_candidates_[match_count] = i;
@@ -188,25 +186,23 @@ void StateSpace::take_increment(uint32_t p) {
   push_trail_op(ops_[p].index);
 }
 
-// Returns true if `state` has come exactly as far as the state that is being built (scratch_): the
-// counter has the same value, and the same answered operations have been applied. The increments
-// with an unknown outcome are not compared, so the two states may have applied different ones.
+// Returns true if `state` and the new state (scratch_) have the same counter value, and have
+// applied the same answered operations. They may still differ in which unanswered increments they
+// have used.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
-  // Compare State::lateness first, because this quickly rules out most states. It is the sum of the
-  // return times of the successful increments that a state has applied. Two states with different
-  // sums cannot have applied the same increments.
+  // Compare `lateness` first, because this rules out most states quickly. It is a sum over the
+  // increments that a state has applied, so it is equal whenever these increments are the same.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Returns true if the new state (scratch_) has used up every increment with an unknown outcome that
-// another state has used up. For example, the other state has used +2, and the new state has used
-// +2, +3 and -3. The other state then has at least as many choices left, so if the two are
-// otherwise equal, the new one is not needed.
+// Returns true if another state has used only unanswered increments that the new state (scratch_)
+// has used, too. For example, the other state has used +2, and the new state has used +2, +3 and
+// -3. The other state then still has every choice that the new state has.
 //
-// `used` describes the other state: used[c] is how many increments from classes_[c] it has used.
+// used[c] is the number of increments from classes_[c] that the other state has used.
 bool StateSpace::spent_no_more(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
     if (used[c] > scratch_used_[c]) return false;
@@ -214,9 +210,9 @@ bool StateSpace::spent_no_more(const uint32_t* used) const {
   return true;
 }
 
-// Appends an operation to the order of operations that leads to the new search state (scratch_).
-// `index` is the operation's position in the history. If memory runs out, sets full_ instead, and
-// add_scratch() later discards the incomplete state.
+// Records that the new state (scratch_) has applied the operation at position `index` of the
+// history. If memory runs out, the function sets full_ instead, and add_scratch() later discards
+// the state.
 void StateSpace::push_trail_op(uint32_t index) {
   if (trail_ops_.size() == trail_ops_.capacity() && !budget_.make_room(trail_ops_, 1)) {
     full_ = true;
@@ -225,18 +221,17 @@ void StateSpace::push_trail_op(uint32_t index) {
   trail_ops_.push_back(index);
 }
 
-// Reserves all the memory that one more state in `layer` needs. `pending_count` and
-// `candidate_count` are the lengths of the new state's two lists of operations (see State). Returns
-// false if there is not enough memory.
+// Reserves the memory for one more state in `layer`. The state has `pending_count` elements in
+// Layer::pending, and `candidate_count` elements in Layer::candidates. Returns false if there is
+// not enough memory.
 bool StateSpace::make_room(Layer& layer, size_t pending_count, size_t candidate_count) {
   return budget_.make_room(layer.states, 1) && budget_.make_room(layer.pending, pending_count) &&
          budget_.make_room(layer.candidates, candidate_count) &&
          budget_.make_room(layer.used, classes_.size()) && budget_.make_room(trails_, 1);
 }
 
-// Adds the newly built state (scratch_) to `layer`. The state is dropped instead if the layer
-// already has one that is at least as good, or too many similar ones. `parent` identifies the order
-// of operations that led to the previous state (see State::trail).
+// Adds the new state (scratch_) to `layer`, unless is_surpassed() says that it is not worth
+// keeping. `parent` is the State::trail of the state from which the new one was built.
 void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
   if (full_ || is_surpassed(layer)) {
     trail_ops_.resize(trail_begin_);
@@ -265,12 +260,12 @@ void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
   }
 }
 
-// Returns true if the new state (scratch_) is not worth adding to `layer`. The function looks at
-// the states in the layer that differ from the new one only in which increments with an unknown
-// outcome they have used. It returns true in two cases:
-// - One of these states has used only increments that the new state has used, too. That state is
-//   then at least as good.
-// - There are already variant_count_max_ of these states.
+// Returns true if the new state (scratch_) is not worth adding to `layer`. This depends on its
+// variants: the states in `layer` that are the same except for the unanswered increments that they
+// have used. The new state is dropped in two cases:
+// - A variant is at least as good, because it still has every increment that the new state has
+//   left.
+// - The layer already has variant_count_max_ variants.
 bool StateSpace::is_surpassed(const Layer& layer) const {
   size_t variant_count = 0;
   auto surpasses = [&](size_t other) {
@@ -317,9 +312,9 @@ void StateSpace::rebuild_table(Layer& layer) {
   for (size_t s = 0; s < layer.states.size(); ++s) put_into_table(layer, s);
 }
 
-// Copies state `s` of `layer` into scratch_, where the caller will turn it into a successor state.
-// `skip` is the position of the pending operation that the caller is about to apply, or kNone. That
-// operation is no longer pending in the copy.
+// Begins a new state: copies state `s` of `layer` into scratch_. If the caller is about to apply
+// one of the pending operations, it passes that operation's position as `skip`, and the operation
+// is left out of scratch_pending_. Otherwise `skip` is kNone.
 void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   scratch_ = layer.states[s];
   const uint32_t* begin = layer.pending.data() + scratch_.pending_begin;
@@ -336,9 +331,9 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   trail_begin_ = static_cast<uint32_t>(trail_ops_.size());
 }
 
-// Returns true if one of the equal increments in classes_[c] can take effect next, in state `s` of
-// `layer`. The increment must be unused and must have been invoked early enough. Also, adding it to
-// the counter's value, `value`, must not exceed the increment's bounds.
+// Returns true if an unanswered increment from classes_[c] can come next in state `s` of `layer`.
+// The increment must be unused, must have been invoked early enough, and must stay within its
+// bounds when it is added to `value`.
 bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const AmbiguousClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
@@ -346,8 +341,8 @@ bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value
          cls.admits(value);
 }
 
-// Applies one increment with an unknown outcome to the new search state (scratch_). classes_[c] is
-// a group of identical increments, and the function takes the earliest one that is still unused.
+// Applies one unanswered increment to the new state (scratch_): the oldest one in classes_[c] that
+// is still unused.
 void StateSpace::use(size_t c) {
   push_trail_op(classes_[c].indexes[scratch_used_[c]++]);
   scratch_.value += classes_[c].delta;
@@ -367,9 +362,9 @@ std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
           static_cast<size_t>(high - classes_.begin())};
 }
 
-// Returns true if the increments `other` and `p` make the same change, such as from 5 to 7, and
-// `other` returned first. The search then needs to try only `other` as its next step: if a valid
-// order continues with `p`, swapping the two gives another valid order.
+// Returns true if the search can skip the increment `p`, because it is enough to try `other`. This
+// is the case if both make the same change, such as from 5 to 7, and `other` returned first. Any
+// valid order that continues with `p` stays valid when the two are swapped.
 bool StateSpace::covers(uint32_t other, uint32_t p) const {
   const SearchOp& x = ops_[other];
   const SearchOp& y = ops_[p];
@@ -416,11 +411,11 @@ void StateSpace::expand_closure(Layer& layer, size_t s) {
   }
 }
 
-// Returns how many of the equal increments in classes_[c] are needed to change the counter by
-// exactly `missing`. For example, if each adds 2 and `missing` is 6, returns 3.
+// Returns how many increments from classes_[c] add up to exactly `missing`. For example, if each
+// adds 2 and `missing` is 6, the result is 3.
 //
-// Returns 0 if these increments cannot make this change in state `s` of `layer`. Also returns 0 if
-// a single increment would be enough, because expand_directed() has already tried that.
+// Returns 0 if state `s` of `layer` cannot reach this sum with these increments. It also returns 0
+// instead of 1, because expand_directed() has already tried single increments.
 uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128 missing) const {
   const AmbiguousClass& cls = classes_[c];
   const __int128 count = missing / cls.delta;
@@ -441,10 +436,9 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   const State state = layer.states[s];
   for (size_t i = 0; i < state.pending_count; ++i) {
     const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
-    // This loop looks for operations that need a different counter value, and tries to reach that
-    // value by applying increments with an unknown outcome. So skip an operation if the counter
-    // already has the value that it needs. Also skip rejected increments: only the exhaustive
-    // search tries to explain a rejection in this way (see expand_closure()).
+    // This loop uses unanswered increments to give an operation the counter value that it needs.
+    // That is unnecessary if the counter already has this value. Rejected increments are skipped,
+    // too, and are left to the exhaustive search (see expand_closure()).
     if (op.kind == SearchOp::Kind::kRejected || op.pre == state.value) continue;
     const auto [low, high] = classes_of(__int128{op.pre} - state.value);
     if (low == high && !several) continue;
@@ -463,9 +457,9 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   }
 }
 
-// Combines several increments with an unknown outcome to reach the value that the `i`-th pending
-// operation of state `s` needs. For example, if the counter is 3 and the operation is a read that
-// returned 9, it may try +2, +2, +2, or +1, +5. Adds a new state for each combination that works.
+// Tries to explain the `i`-th pending operation of state `s` with several unanswered increments.
+// For example, if the counter is 3 and the operation is a read that returned 9, the function may
+// try 2 + 2 + 2 and 1 + 5. It adds a new state for each combination that works.
 void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
@@ -485,10 +479,12 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   }
 }
 
-// Creates a successor of state `s`. It first applies `batch`, a few increments with an unknown
-// outcome, and then the `i`-th pending operation of `s`. For example, if the counter is 3 and the
-// operation is a read that returned 5, `batch` must add 2. The new state goes into `next` if the
-// operation is a successful increment, and otherwise into `layer`.
+// Creates a new state from state `s`: applies the unanswered increments in `batch`, and then the
+// `i`-th pending operation. For example, if the counter is 3, `batch` adds 2, and then a read that
+// returned 5 can follow.
+//
+// The new state goes into `next` if the operation is an increment, and into `layer` if it is a
+// read.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
@@ -576,18 +572,18 @@ void StateSpace::reset_trails() {
 }
 
 void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
-  // This function removes the unused elements of trails_, and moves the others to the front. First,
-  // places[i] is set to 1 if trails_[i] is still in use, and to 0 otherwise. When an element is
-  // moved, its 1 is replaced by its new position.
+  // `places` has one element for each element of trails_. At first, it only marks the trails that
+  // are still in use with a 1. These trails are then moved to the front of trails_, and `places`
+  // records their new positions.
   std::vector<uint32_t> places;
   if (!budget_.make_room(places, trails_.size())) return;
   places.assign(trails_.size(), 0);
   for (const Layer* layer : layers) {
     for (const State& state : layer->states) places[state.trail] = 1;
   }
-  // An element of trails_ stores only the last few operations of an order. The earlier ones are in
-  // its parent, its parent's parent and so on, so keep these, too. A parent always comes before its
-  // children in the vector, so one pass from back to front marks them all.
+  // Also keep the ancestors of each marked trail, because they hold its earlier operations. A
+  // parent always comes before its children in trails_, so one pass from back to front marks them
+  // all.
   for (size_t t = trails_.size(); t-- > 1;) {
     if (places[t] != 0) places[trails_[t].parent] = 1;
   }

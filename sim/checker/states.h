@@ -42,9 +42,10 @@ namespace tally::sim::checker {
 struct SearchOp {
   enum class Kind : uint8_t { kIncrement, kGet, kRejected };
 
-  // The counter's value before and after the operation. For a rejected increment, [pre, post] is
-  // instead the range of values at which the increment would have succeeded. The counter must have
-  // been outside this range.
+  // The counter's value before and after the operation.
+  //
+  // For a rejected increment, the fields have another meaning: the increment would have succeeded
+  // at any value from `pre` to `post`, so the counter must have been outside this range.
   int64_t pre;
   int64_t post;
   int64_t invoke;
@@ -52,18 +53,18 @@ struct SearchOp {
   uint32_t index;  // position in the history
   Kind kind;
 
-  // Returns true if this operation leaves the counter unchanged, and its answer is correct when the
-  // counter is `value`. That is the case for a read that returned `value`, and for a rejected
-  // increment whose bounds forbid it at `value`.
+  // Returns true if this operation does not change the counter, and would get its recorded answer
+  // when the counter is `value`. This applies to a read that returned `value`, and to a rejected
+  // increment that must fail at `value`.
   bool observes(int64_t value) const {
     if (kind == Kind::kGet) return pre == value;
     return kind == Kind::kRejected && (value < pre || value > post);
   }
 };
 
-// Increments with an unknown outcome that have the same delta and the same bounds. It makes no
-// difference which of them take effect, so the search only counts how many have done so. The lists
-// `invokes` and `indexes` have one element for each increment, in the order of invocation.
+// A group of unanswered increments with the same delta and the same bounds. They are
+// interchangeable, so the search always takes the oldest unused one, and only has to remember how
+// many it has used. `invokes` and `indexes` list the increments from the oldest to the newest.
 struct AmbiguousClass {
   int64_t delta;
   int64_t lower;
@@ -81,29 +82,27 @@ struct AmbiguousClass {
 // A state of the search: the operations that have taken effect so far, and the resulting value of
 // the counter.
 //
-// Each state also has two lists: the operations that were invoked early enough to come next, and
-// the increments among them that fit the counter's value. The lists of many states are stored
-// together, in Layer::pending and Layer::candidates. The `_begin` and `_count` fields locate this
-// state's part of each vector.
+// Each state has two lists of operations that could come next. They are stored outside the state,
+// in the vectors Layer::pending and Layer::candidates, which many states share. The `_begin` and
+// `_count` fields say which part of each vector belongs to this state.
 struct State {
   int64_t value = 0;
-  // The earliest return time among the answered operations that have not taken effect yet. Only
-  // operations that were invoked by this time can come next. For example, if an operation that
-  // returned at time 100 has not taken effect yet, one that was invoked at time 120 must wait for
-  // it.
+  // Only operations that were invoked by this time can come next. It is the earliest return time
+  // among the operations that the state has not applied yet. For example, if one of them returned
+  // at time 100, an operation that was invoked at time 120 must wait for it.
   int64_t limit = 0;
-  // Ranks states when the beam search has to drop some of them: a smaller value is better. It is
-  // the sum of the return times of the successful increments that this state has applied, scaled
-  // down to prevent an overflow. A small sum means that the increments that returned first were
-  // applied first, which leaves more possible orders for the rest.
+  // The sum of the return times of the successful increments that this state has applied, scaled
+  // down to prevent an overflow. When the beam search must drop states, it prefers to keep those
+  // with a small sum. They have applied the most urgent increments first, which leaves more
+  // possible orders for the rest.
   uint64_t lateness = 0;
-  // The position in StateSpace::ops() of the first operation that was invoked after `limit`. The
-  // operations are sorted by invocation time, so this one and all later ones cannot take effect
-  // yet.
+  // The first operation that was invoked too late to come next, that is, after `limit`. It is a
+  // position in StateSpace::ops(), which is sorted by invocation time, so all operations after it
+  // must wait, too.
   uint32_t next = 0;
   uint32_t spent_count = 0;  // how many increments with an unknown outcome have taken effect
-  // Leads to the order in which this state's operations took effect. That order is stored in
-  // StateSpace::trails_, at this position.
+  // The position in StateSpace::trails_ of the record that says which operations led to this state,
+  // and in what order.
   uint32_t trail = 0;
   uint32_t pending_count = 0;
   uint32_t candidate_count = 0;
@@ -111,24 +110,24 @@ struct State {
   size_t candidate_begin = 0;  // position in Layer::candidates
 };
 
-// All states of the search that include the same number of successful increments. For example,
-// every state in the layer after three steps includes exactly three of them, though not necessarily
-// the same three. No state is stored twice.
+// The states that the search has reached after the same number of steps. Each step applies one
+// successful increment. After three steps, for example, every state has applied three of them,
+// though not necessarily the same three. No state is stored twice.
 struct Layer {
   std::vector<State> states;
   // For each state, the operations that have not taken effect yet, but were invoked early enough to
   // come next. The list of state 0 comes first, then the list of state 1, and so on. Each element
   // is a position in StateSpace::ops().
   std::vector<uint32_t> pending;
-  // For each state, the pending increments whose results fit the state's counter value, so that
-  // they can be applied next. If the value is 5, for example, an increment by 2 fits only if it
-  // returned 7. The lists of all states are stored one after the other. Each element is a position
-  // in the state's list of pending operations.
+  // For each state, the pending increments that fit its counter value and so can be applied next.
+  // If the value is 5, for example, an increment by 2 fits only if it returned 7.
+  //
+  // The list of state 0 comes first, then the list of state 1, and so on. Each element is a
+  // position in that state's part of `pending`.
   std::vector<uint32_t> candidates;
-  // For each state, how many increments with an unknown outcome have taken effect. Equal increments
-  // are counted together (AmbiguousClass). For example, if there are increments by 1 and by 10,
-  // each state has two numbers here. The numbers of state 0 come first, then those of state 1, and
-  // so on.
+  // A table that says how many unanswered increments each state has used. It has one row for each
+  // state, and one column for each group of equal increments (AmbiguousClass). The table is stored
+  // row by row.
   std::vector<uint32_t> used;
   // A hash table for finding duplicates among `states` quickly. Each slot holds a position in
   // `states` plus 1, or 0 if the slot is free. While there are only a few states, the table stays
@@ -157,25 +156,25 @@ class StateSpace {
   // group if they have the same delta and the same bounds.
   size_t class_count() const { return classes_.size(); }
 
-  // Returns true if memory has run out. A search that then finds no linearization has not proved a
-  // violation, because it may have discarded the states that lead to one.
+  // Returns true if memory has run out. The search may then have lost states that lead to a
+  // solution, so finding no linearization does not prove a violation.
   bool is_full() const { return full_; }
   void set_full(bool full) { full_ = full; }
-  // Returns how much unusually expensive work was done since the last call, such as comparing long
-  // lists. The caller subtracts the result from the search's budget, which is measured in visited
-  // states. A result of 3 means that the work took about as long as visiting three ordinary states.
+  // Returns how much unusually slow work was done since the last call, such as comparing long
+  // lists. The unit is the time of one ordinary search step, so that the caller can charge the
+  // result to its budget.
   uint64_t take_extra_work();
 
-  // Limits how many similar states the search keeps in one step. Similar states differ only in
-  // which unanswered increments they have used: for example, one explains a rise of 5 with +2 and
-  // +3, and another with +5. There can be very many of them, so the fast beam search sets a small
-  // limit. The exhaustive search needs every state, and keeps the default, kNoLimit.
+  // Limits the number of states that differ only in which unanswered increments they have used. For
+  // example, one state explains a rise of 5 with 2 + 3, and another with a single 5. There can be
+  // very many such states, so the fast beam search keeps only a few. The exhaustive search needs
+  // all of them, and uses kNoLimit, which is the default.
   static constexpr size_t kNoLimit = ~size_t{0};
   void set_variant_count_max(size_t count) { variant_count_max_ = count; }
 
   // Fills `layer` with the first state of the search, in which the counter has its initial value.
-  // Operations that can come first and only confirm this value, such as a read that returned it,
-  // are already marked as done in this state.
+  // Early operations that only confirm this value, such as reads that returned it, are applied at
+  // once.
   void make_start(Layer& layer);
   // Returns true if all answered operations have taken effect in this state. The search is then
   // finished, because the order in which they took effect is a linearization.
@@ -186,9 +185,9 @@ class StateSpace {
   // For state `s` of `layer`, finds the successful increments that can take effect next, and adds
   // the resulting states to the layer `next`.
   void expand_completed(const Layer& layer, size_t s, Layer& next);
-  // For state `s` of `layer`, finds the increments with an unknown outcome that could have been
-  // executed next, and adds one new state for each of them. The new states go into `layer` itself,
-  // because all states in a layer have executed the same number of successful increments.
+  // Tries every unanswered increment that can come next in state `s` of `layer`, and creates a new
+  // state for each. The new states go into `layer` itself, because only a successful increment
+  // leads to the next layer.
   void expand_closure(Layer& layer, size_t s);
   // Assumes that an increment with an unknown outcome took effect, but only where this explains the
   // answer to another operation. For example, suppose that the counter is 3 in state `s`, and that
@@ -212,23 +211,22 @@ class StateSpace {
   // Appends the operations that led to a state to `order`, in the order in which they took effect.
   // `trail` is the state's State::trail.
   void write_trail(uint32_t trail, Linearization& order) const;
-  // Deletes the records of which operations led to each state, and in what order. State::trail is a
-  // position in these records, so the caller must then set it to 0 in every state that it still
-  // uses.
+  // Deletes all records of which operations led to which state. Afterwards, the caller must set
+  // State::trail to 0 in every state that it still uses, because that field refers to these
+  // records.
   void reset_trails();
-  // For each state, the search records a trail: the order of operations that led there. Returns
-  // true if the trails use so much memory that the caller should delete the unneeded ones with
-  // keep_trails().
+  // Returns true if it is time to call keep_trails(), because the records of which operations led
+  // to which state have grown large.
   bool trails_are_many() const { return trails_.size() + trail_ops_.size() > trail_count_many_; }
-  // Frees memory. For each state, the search records the order of operations that led to it. This
-  // function keeps these records for the states in `layers`, and deletes all others.
+  // Frees memory by deleting the records of which operations led to which state. Only the records
+  // for the states in `layers` are kept.
   void keep_trails(const std::vector<Layer*>& layers);
 
  private:
-  // Records the order in which the operations of a state took effect. To save memory, it stores
-  // only the operations that were added to an earlier order. For example, the order A, B, C can be
-  // stored as "the order A, B, followed by C". trails_[parent] is the earlier order, and the range
-  // [begin, end) of trail_ops_ holds the added operations.
+  // Records which operations led to a state, and in what order. To save memory, a trail continues
+  // an earlier trail and stores only the new operations. For example, "A, B, C" is stored as a link
+  // to "A, B", plus C. The earlier trail is trails_[parent], and the new operations are the range
+  // [begin, end) of trail_ops_.
   struct Trail {
     uint32_t parent;
     uint32_t begin;
@@ -268,9 +266,8 @@ class StateSpace {
   void add_several(Layer& layer, size_t s, size_t i, Layer& next);
   void add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
 
-  // trails_ and trail_ops_ record the orders of operations that the search has tried. Entries that
-  // are no longer needed are deleted only when the two vectors together have more than this many.
-  // With fewer, the memory saved is not worth the time.
+  // The search does not clean up trails_ and trail_ops_ until they together have more than this
+  // many entries. Before that, a clean-up would free too little memory to be worth the time.
   static constexpr size_t kTrailCountMany = size_t{1} << 16;
 
   const int64_t initial_;
@@ -291,8 +288,9 @@ class StateSpace {
   // The new state that is being built. The other members whose names begin with scratch_ hold the
   // lists that belong to this state.
   State scratch_;
-  // False if enable() must compute scratch_.limit again. That field caches the earliest return time
-  // of the operations in scratch_pending_, so it becomes outdated when the earliest one is removed.
+  // True if scratch_.limit is up to date. That field holds the earliest return time in
+  // scratch_pending_, so enable() must compute it again after the operation with this time has been
+  // removed.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
   // The successful increments that could come next in the state that is being built (scratch_).
@@ -304,9 +302,9 @@ class StateSpace {
   std::vector<uint32_t> best_;
   std::vector<uint32_t> ranking_;
   Layer kept_;
-  // While the search builds a new state (scratch_), it appends the operations that it applies to
-  // trail_ops_. This is the position of the first of them. If the state is discarded, trail_ops_ is
-  // cut back to this size.
+  // The size that trail_ops_ had when the search began to build the new state (scratch_). If the
+  // state is discarded, trail_ops_ is cut back to this size, which removes the operations that were
+  // recorded for it.
   uint32_t trail_begin_ = 0;
 };
 

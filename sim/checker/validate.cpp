@@ -47,10 +47,10 @@ std::string operation_error(const Operation& op) {
   return {};
 }
 
-// Returns true if each client's operations appear in their natural order: each has a greater
-// sequence number than the previous one, and was invoked after that one had returned. This fast
-// test rules out reused sequence numbers and overlapping operations, and nearly all histories pass
-// it. A history that fails it may still be well-formed, but needs the slower checks.
+// A fast test that nearly all histories pass. Returns true if each operation has a greater sequence
+// number than its client's previous one, and was invoked after that one had returned. In that case,
+// no sequence number is reused, and no operations of a client overlap. If the test fails, the
+// slower checks must decide, because the history may just be out of order.
 bool lanes_are_in_order(const History& history) {
   // Describes the most recent operation of one client. `goes_on` is false if that operation never
   // returned, in which case the client must not start another one.
@@ -73,9 +73,9 @@ bool lanes_are_in_order(const History& history) {
   return true;
 }
 
-// Returns the first position in the history at which a client reuses one of its sequence numbers,
-// or kNone if there is none. Sorts `order`.
-// REQUIRES: `order` contains all positions in the history.
+// Returns the position of the first operation in the history that reuses a sequence number of its
+// client, or kNone if there is none.
+// REQUIRES: `order` contains all positions in the history. The function sorts it.
 size_t first_duplicate(const History& history, std::vector<size_t>& order) {
   std::sort(order.begin(), order.end(), [&](size_t a, size_t b) {
     const Operation& x = history[a];
@@ -96,10 +96,9 @@ size_t first_duplicate(const History& history, std::vector<size_t>& order) {
 }
 
 // Finds two operations of the same client that overlap in time. Returns their positions in the
-// history, the greater one first, or (kNone, kNone) if none overlap. If it finds several such
-// pairs, it returns the one whose greater position is lowest, so that the first error is reported.
-// REQUIRES: `order` contains all positions in the history. The function sorts it by client and
-// time.
+// history, the greater one first, or (kNone, kNone) if there are none. If it finds several such
+// pairs, it returns the one that somebody who reads the history from the top would see first.
+// REQUIRES: `order` contains all positions in the history. The function sorts it.
 std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size_t>& order) {
   auto end_of = [&](size_t index) {
     return history[index].return_ns.value_or(std::numeric_limits<int64_t>::max());
@@ -168,9 +167,9 @@ class Replay {
   // cannot have taken effect at this point, and otherwise null.
   const char* step(const Operation& op) {
     if (op.status == Status::kFailed) return "failed, but takes effect";
-    // Check that the order respects real time: if A returned before B was invoked, A must not come
-    // after B. Here, A is `op`, and invoke_max_ is the latest time at which any operation earlier
-    // in the order was invoked.
+    // Check that the order respects real time: `op` cannot come after an operation that was invoked
+    // only after `op` had returned. invoke_max_ is the latest invocation time among the operations
+    // replayed so far.
     const Wide error = options_.max_clock_error_ns;
     if (op.status != Status::kUnknown && Wide{*op.return_ns} + error < invoke_max_) {
       return "returned before an operation ahead of it was invoked";
@@ -222,9 +221,8 @@ std::string validate_history(const History& history) {
     error = operation_error(history[i]);
     if (!error.empty()) first = i;
   }
-  // Most histories pass this fast test, which shows that no client reused a sequence number or had
-  // two operations open at once. The slower checks below look only for these two errors, so they
-  // can then be skipped.
+  // The slow checks below look for reused sequence numbers and overlapping operations. Skip them if
+  // this fast test rules out both errors, as it does for most histories.
   if (lanes_are_in_order(history)) {
     return first == kNone ? "" : name_of(history, first) + " " + error;
   }

@@ -14,8 +14,9 @@
 
 namespace tally::sim {
 
-// The events that a fault can wait for in a system other than Tally. Only Tally's nodes report such
-// events themselves. For other systems, ForeignHost derives them from changes in the node's status.
+// The trace events that can trigger a fault when a system other than Tally is tested. Such a system
+// does not report these events itself, so ForeignHost derives them from changes in the node's
+// status.
 inline constexpr std::array kGeneralNotes = {NoteKind::recovered,
                                              NoteKind::higher_term_seen,
                                              NoteKind::became_candidate,
@@ -76,9 +77,9 @@ class ForeignHost final : public Host, private NodeEnv {
   void trace(std::string_view text) override;
   void violate(std::string_view rule, std::string details) override;
 
-  // Returns true if the simulated process has stopped or crashed. This can happen in the middle of
-  // a call into the node, whose code then keeps running until the call returns. The host must
-  // ignore everything that the node does in this time, such as sending messages.
+  // Returns true if the simulated process has stopped or crashed. The node's code may still be
+  // running, because the simulator cannot interrupt a function. The host must ignore whatever this
+  // code still does, such as sending messages.
   bool has_ended() const { return has_stopped_ || is_crashing(); }
   void note(NoteKind kind, std::string_view format, uint64_t a, uint64_t b = 0);
   void note_role(const NodeStatus& now);
@@ -92,7 +93,8 @@ class ForeignHost final : public Host, private NodeEnv {
   bool has_stopped_ = false;
   // How often the node has called random_bits() since its start.
   uint64_t random_count_ = 0;
-  // Says where to send the answer to each request. The index is SystemRequest::number.
+  // The client that has sent a request, and that must get the answer. `senders_` has one element
+  // for each request, indexed by SystemRequest::number.
   struct Sender {
     Endpoint client;
     uint64_t request_id = 0;

@@ -70,10 +70,9 @@ void GeneralOracles::check_leader(const Subject& subject, const NodeStatus& stat
   }
 }
 
-// Checks that the entries which this node has committed are the same as those that other nodes have
-// committed. Earlier calls have covered the entries up to the index `checked`. The entry at
-// `checked` is compared again, to detect whether the node has overwritten committed entries since
-// then.
+// Checks that this node has committed the same entries as all other nodes. The entries up to the
+// index `checked` were checked earlier. The last of them is checked again, in case the node has
+// overwritten it since then.
 void GeneralOracles::check_committed(const Subject& subject, const NodeStatus& status,
                                      LogIndex checked) {
   if (status.commit_index > status.last_index) {

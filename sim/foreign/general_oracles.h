@@ -38,16 +38,16 @@ class GeneralOracles final : public Oracles {
  private:
   // An entry that at least one node has committed.
   struct Committed {
-    // The first node that committed the entry, and this node's term at that moment. `node` is
-    // kNoNode if the simulator never saw the entry, because a snapshot had already replaced it.
+    // The first node that committed the entry, and the term in which it did so. `node` is kNoNode
+    // if a snapshot replaced the entry before the simulator could see it.
     NodeId node;
     Term committed_in;
     // The term of the entry, and a hash of its content.
     Term term;
     uint64_t hash = 0;
   };
-  // A hash of the counters after a certain log entry, taken from the first node that was seen in
-  // this state. Every other node must have the same hash after the same entry.
+  // A hash of the counters after a certain log entry, and the first node that was seen with it.
+  // Every other node must have the same hash after the same entry.
   struct State {
     NodeId node;
     uint64_t hash = 0;

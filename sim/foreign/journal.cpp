@@ -26,9 +26,9 @@ std::vector<std::string> Journal::recover() {
     records.emplace_back(record.payload);
     size_ += consumed;
   }
-  // If bytes follow the last valid record, a crash has interrupted a write. Cut these bytes off,
-  // because there may be intact records among them. Otherwise, a new record could overwrite just
-  // the broken one, and the next recovery would read on into the old records behind it.
+  // Bytes after the last valid record are left over from a write that a crash has interrupted. Cut
+  // them off, because they may contain intact records. A later recovery could otherwise find these
+  // old records behind the new ones.
   if (size_ < *size) {
     phase_ = Phase::kWrite;
     disk_.truncate(file_, size_, token_);

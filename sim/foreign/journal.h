@@ -18,8 +18,9 @@ namespace tally::sim {
 
 class Journal {
  public:
-  // The journal passes `token` to all its calls of `disk`. When the disk reports that a call with
-  // this token has succeeded, call on_disk_done(). If a call has failed, stop the node.
+  // Creates a journal that stores its records in `file`. The journal makes all its disk calls with
+  // `token`. When the disk reports the result of such a call, the owner of the journal must call
+  // on_disk_done() if it succeeded, or stop the node if it failed.
   Journal(Disk& disk, std::string file, DiskToken token)
       : disk_(disk), file_(std::move(file)), token_(token) {}
 

@@ -28,8 +28,8 @@ namespace tally::sim {
 struct SystemMessage {
   std::string bytes;
   // The kind of the message, such as "Prepare". A scenario can use this name to lose or delay only
-  // messages of this kind. If the name is one from the enum MessageType, such as "HEARTBEAT",
-  // diagrams of the run draw the message in the same style as Tally's.
+  // messages of this kind. If you use one of Tally's names from MessageType, such as "HEARTBEAT",
+  // diagrams draw the message as they do for Tally.
   std::string name = "message";
   // A description of the message for the trace. If it is empty, the trace shows the name.
   std::string text = {};
@@ -94,9 +94,9 @@ class NodeEnv {
   virtual bool is_traced() const = 0;
   // Adds a few words to the trace, such as "votes for n2".
   virtual void trace(std::string_view text) = 0;
-  // Reports that the system has broken one of its own rules, and ends the run. `rule` must be a
-  // fixed text without numbers, because the simulator uses it to recognise equal failures.
-  // `details` may contain anything.
+  // Reports that the system has broken one of its own rules, and ends the run. Two failures with
+  // the same `rule` are treated as the same bug, so `rule` must be a fixed text. Put names and
+  // numbers in `details`.
   virtual void violate(std::string_view rule, std::string details) = 0;
 };
 
@@ -116,8 +116,9 @@ class SystemNode {
 
   // ---- Optional: what the node knows. The more it tells, the more the oracles can check.
 
-  // Returns the role, the term and the log indexes of the node. If the result is nullopt, the
-  // simulator judges only the answers to the clients, and ignores entry() and counters().
+  // Returns the role, the term and the log indexes of the node. A system may return nullopt
+  // instead. The simulator then checks only the answers that the clients get, and ignores entry()
+  // and counters().
   virtual std::optional<NodeStatus> status() const { return std::nullopt; }
   struct LogEntry {
     Term term;
@@ -136,8 +137,8 @@ class SystemNode {
   // the voters never change.
   virtual std::optional<std::vector<NodeId>> voters() const { return std::nullopt; }
 
-  // ---- Optional: commands of an administrator. The simulator treats them as faults, because they
-  // disturb the system. So it calls them only if System::survives() accepts that kind of fault.
+  // ---- Optional: commands of an administrator. The simulator treats each command as a kind of
+  // fault, and gives it only if System::survives() returns true for that kind.
 
   // Tells this node, which is the leader, to hand leadership over to the node `to`. Used for faults
   // of kind TRANSFER.
@@ -160,13 +161,13 @@ class System {
   // empty. `env` outlives the node.
   virtual std::unique_ptr<SystemNode> start_node(NodeEnv& env) = 0;
 
-  // Returns true if the system promises to survive this kind of fault. The simulator causes no
-  // other faults. By default, these are network faults, crashes, pauses, clock jumps and slow
-  // disks, but no disk errors, no damaged files and no commands of an administrator.
+  // Returns true if the system promises to survive this kind of fault. The simulator causes only
+  // such faults. The default is true for network faults, crashes, pauses, clock jumps and slow
+  // disks. It is false for disk errors, damaged files and commands of an administrator.
   virtual bool survives(FaultKind kind) const;
-  // Return true if the system can make progress only while all its nodes are running. The simulator
-  // then runs all nodes at the end of every run. Otherwise, half of the runs end with a minority of
-  // the nodes stopped, and the other nodes must work without them.
+  // Return true if the system makes progress only while all its nodes are running. The simulator
+  // then restarts all nodes for its final test of progress. Otherwise, half of the runs do this
+  // test with a minority of the nodes stopped.
   virtual bool needs_all_nodes() const { return false; }
   // Changes the parameters that the simulator has chosen for a run. For example, a system that uses
   // TCP can switch off duplicated messages. Scenarios and `--set` can override these changes.
@@ -180,9 +181,10 @@ using MakeSystem = std::function<std::unique_ptr<System>()>;
 void set_system(MakeSystem make);
 // Returns true if set_system() has replaced Tally by another system.
 bool has_own_system();
-// Creates the System for a run with these parameters: either the one from set_system(), or Tally
-// with several groups. Returns null for an ordinary run of Tally with one group, which does not use
-// this interface.
+// Returns the System to test in a run with these parameters:
+// - the one that set_system() has chosen, if there is one;
+// - otherwise, an adapter for Tally if the run has several groups;
+// - otherwise null, because Tally with one group needs no adapter.
 std::unique_ptr<System> make_system(const Params& params);
 
 }  // namespace tally::sim

@@ -15,8 +15,8 @@
 
 namespace tally::sim {
 
-// A group of related kinds of faults. A random run switches whole groups on or off at random. Only
-// kMembers is not left to chance: it is on whenever the run has spare nodes that can join the
+// A group of related kinds of faults. A random run switches each group on or off as a whole, by
+// chance. The exception is kMembers, which is on whenever the run has spare nodes that can join the
 // cluster.
 enum class FaultGroup : uint8_t {
   kNetwork,   // links between nodes are cut
@@ -61,15 +61,16 @@ struct FaultTraits {
   // True if the fault does not act when it begins, but waits for a certain disk call or message. If
   // no such call or message comes, the fault has no effect.
   bool waits_for_call = false;
-  // True if the fault is a single action, such as a clock jump, rather than a lasting condition. It
-  // can have a duration only if the action is repeated every Fault::period_ms.
+  // True if the fault is over at once, as a clock jump is. Such a fault has no duration, unless
+  // Fault::period_ms makes it repeat for some time.
   bool at_once = false;
 };
 
 const FaultTraits& traits_of(FaultKind kind);
 
-// Returns true if `name` is one of the special fields of the message Fault that this kind of fault
-// uses, such as `period_ms` for FLAP. Fields that all kinds share, such as `trigger`, give false.
+// Returns true if faults of this kind use the optional field `name` of the message Fault. For
+// example, FLAP uses `period_ms`. Returns false for the fields that all kinds share, such as
+// `trigger`.
 bool has_field(FaultKind kind, std::string_view name);
 
 }  // namespace tally::sim

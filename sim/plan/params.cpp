@@ -131,9 +131,9 @@ void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& wo
                                   swarm.one_of("workload.session_timeout_ms", {3, 20, 1000}));
   workload.set_session_idle_ms(swarm.one_of(
       "workload.session_idle_ms", {workload.session_timeout_ms() / 2, 100'000'000, 100'000'000}));
-  // Some runs allow only two open sessions per client. Use this low limit only if sessions expire
-  // quickly, because unused sessions would otherwise soon take up all the room. A session stays
-  // unused if a client repeats its request for a session, and so gets two.
+  // Some runs allow only two open sessions per client, but only if sessions expire quickly. A
+  // client that repeats its request for a session can get two, and never uses one of them. If such
+  // unused sessions lasted long, they would soon leave no room for new ones.
   const int64_t few =
       workload.session_timeout_ms() <= 20 * election_ms ? 2 * workload.clients() : 1000;
   workload.set_sessions_max(swarm.one_of("workload.sessions_max", {few, 1000, 1000}));
@@ -201,8 +201,8 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
     reflection->SetInt64(&faults, field, drawn ? swarm.one_of(path, {0, 1, 1, 4}) : 0);
   }
   faults.set_damage_majority(0);
-  // The percentage of faults that begin when a node reports a certain trace event, instead of at a
-  // random time. In half of the runs, this percentage is 0.
+  // Choose the percentage of faults that wait for an event in a node, such as its election, instead
+  // of beginning at a random time. In half of the runs, no fault does this.
   faults.set_aimed_percent(swarm.one_of("faults.aimed_percent", {0, 0, 40, 80}));
   // The random weights above can all be 0, and then an enabled group of faults would never occur.
   // To prevent this, give one simple fault in each enabled group a weight of at least 1.
@@ -212,9 +212,9 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
   if (disk) faults.set_sync_fails(faults.sync_fails() + 1);
 }
 
-// In about one of five runs, replaces the random mix of faults with a few kinds that lead to one
-// dangerous situation again and again. For example, every new leader is cut off soon after its
-// election. A random mix would hardly ever create such a situation.
+// Gives about one run in five a theme: instead of a random mix of faults, the run gets a few kinds
+// that create one dangerous situation again and again. For example, every new leader is cut off
+// soon after its election. A random mix would hardly ever do this.
 void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   enum Theme : int64_t { kNoTheme, kLeadersFall, kLateFollowers };
   const int64_t theme =
@@ -229,16 +229,16 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   faults.set_calm_start_ms(0);
   faults.set_calm_end_ms(15 * election_ms);
   if (theme == kLeadersFall) {
-    // In these runs, one leader after the other is cut off soon after its election. So entries of
-    // several leaders remain in the logs, and none of them is committed.
+    // In these runs, each new leader is cut off soon after its election. This fills the logs with
+    // uncommitted entries from several different leaders.
     faults.set_isolate_leader(1);
     faults.set_aimed_percent(100);
     return;
   }
-  // These runs try to provoke a rare situation: a node that was down gets a snapshot from one
-  // leader, and then log entries from the next. This needs one leader that has deleted its old
-  // entries, and another that has kept them. So turn off automatic snapshots, and let the faults
-  // choose which nodes take a snapshot and delete their entries.
+  // These runs aim at a rare situation: a node that was down gets a snapshot from one leader, and
+  // then log entries from the next. For this, the first leader must have deleted its old entries,
+  // while the second still has them. So turn off automatic snapshots, and let TAKE_SNAPSHOT faults
+  // make single nodes delete their entries.
   faults.set_crash(1);
   faults.set_take_snapshot(1);
   faults.set_transfer(1);
@@ -336,9 +336,9 @@ Params draw_params(uint64_t seed) {
       entry_capacity(params) / 3, 20, swarm.one_of("workload.think_us_max", {400, 1000, 2500}));
   const int64_t lanes = workload.clients() * workload.pipeline();
   workload.set_think_us_max(2 * params.duration_ms() * 1000 * lanes / operations);
-  // Before a client repeats a request, it must wait long enough for the cluster to commit all
-  // requests that can be in flight, which is `lanes` requests. Otherwise, repeated requests would
-  // arrive faster than the cluster can commit them.
+  // Make the clients wait long enough before they repeat a request. Up to `lanes` requests can be
+  // in flight, and the cluster needs time to commit them all. With a shorter timeout, repeated
+  // requests would arrive faster than the cluster can commit them.
   workload.set_attempt_timeout_ms(
       std::max(workload.attempt_timeout_ms(),
                params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
@@ -357,9 +357,8 @@ Params draw_params(uint64_t seed) {
       faults.set_new_disk(swarm.one_of("faults.new_disk", {0, 1, 4}));
     }
   }
-  // Choose the average time between two faults so that the plan contains about four faults or more.
-  // One or two faults could easily have no effect, for example because their target is already
-  // down.
+  // Make faults frequent enough that the run has about four or more. If it had only one or two,
+  // they might all have no effect, for example because their target is already down.
   const int64_t window_ms = params.duration_ms() - faults.calm_start_ms() - faults.calm_end_ms();
   faults.set_interval_ms(std::min(faults.interval_ms(), window_ms / 4));
   return params;

@@ -1,6 +1,6 @@
 // Functions that choose, check and print the parameters of a simulated run. The parameters are
-// either chosen at random from the seed, or set to calm defaults. Users can then override single
-// parameters. sim/plan/scenario.proto lists all parameters and their ranges.
+// either chosen at random from the seed, or set to defaults that cause no faults. Users can then
+// override single parameters. sim/plan/scenario.proto lists all parameters and their ranges.
 #pragma once
 
 #include <cstdint>
@@ -15,17 +15,17 @@ namespace tally::sim {
 // are no faults, and no messages are lost or duplicated.
 Params calm_params();
 
-// Chooses all parameters at random from the seed. This is swarm testing: each seed gets its own
-// cluster size, timing, network noise and mix of faults. Whole groups of faults are disabled at
-// random, but never all of them.
+// Chooses all parameters at random from the seed. Each seed gets its own cluster size, timing, rate
+// of lost messages and mix of faults, a technique known as swarm testing. A seed may switch off
+// whole groups of faults, but never all of them.
 //
-// Each value is computed from the seed and the parameter's name. So adding a parameter does not
+// Each value is computed from the seed and the parameter's name, so adding a parameter does not
 // change the values of the others.
 Params draw_params(uint64_t seed);
 
-// Adjusts random parameters for a state machine with more data than the counters. If snapshots are
-// written in tiny pieces, this function makes them less frequent. Otherwise a healthy run could
-// exceed its limit on events, and would be reported as a hang.
+// Makes snapshots less frequent if they are written in tiny pieces. Call this when the state
+// machine holds more data than the counters do. Its large snapshots could otherwise need so many
+// events that a healthy run would be reported as a hang.
 void fit_to_larger_state(Params& params);
 
 // Sets one parameter. `assignment` contains its path and its value, such as

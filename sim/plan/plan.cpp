@@ -40,14 +40,13 @@ enum class Aspect : uint64_t {
 // the number of bytes on any simulated disk, so every byte can be selected.
 constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
 
-// Selects the random number with which draw_healed() decides whether the simulator repairs all
-// nodes at the end of the run, or only a quorum. The exact value does not matter. It only has to
-// differ from 0, 1, 2 and so on, which select the random numbers for the individual nodes.
+// draw_healed() needs one random number for each node, and one more to decide whether all nodes are
+// repaired. It passes 0, 1, 2 and so on to draw() for the nodes, and this value for the extra
+// number. Any value would do that is not used for a node.
 constexpr int64_t kAllHealedKey = 1000;
 
-// Makes the random choices for the plan, which is the list of all faults in a run. Each random
-// number is computed from the seed and the number of the fault (`entry`), so no fault depends on
-// the others.
+// Makes the random choices for the faults of a run. Each choice is computed from the seed and the
+// fault's number (`entry`), so no fault depends on the others.
 class Drawer {
  public:
   Drawer(uint64_t seed, const Params& params) : seed_(seed), params_(params) {}
@@ -95,8 +94,9 @@ class Drawer {
     }
   }
 
-  // Chooses the nodes on one side of a network partition and adds them to `side`: at least one
-  // node, but never all nodes. The node `excluded` is never chosen; 0 excludes no node.
+  // Chooses random nodes for one side of a network partition, and adds them to `side`. It chooses
+  // at least one node, but never all of them. Pass a node's id as `excluded` to keep that node out,
+  // or 0 to allow all nodes.
   // REQUIRES: the cluster has at least two nodes.
   void add_side(uint64_t entry, google::protobuf::RepeatedPtrField<Target>& side,
                 int64_t excluded = 0) const {
@@ -270,9 +270,9 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   }
   const auto possible_count = static_cast<int64_t>(NoteKind::impossible_term);
   auto kind = static_cast<NoteKind>(drawer.between(entry, Aspect::kNote, 0, possible_count - 1));
-  // In one of three cases, make the fault wait until a change of the members begins or ends. Faults
-  // at these moments are important to test, but the random choice above rarely picks them. This
-  // applies only to runs that have spare nodes to add to the group.
+  // In runs with spare nodes, make one in three of the waiting faults wait for a membership change
+  // to begin or end. These moments are important to test, but the random choice above rarely picks
+  // them.
   if (params.spares() > 0 && drawer.between(entry, Aspect::kAtChange, 1, 3) == 1) {
     const bool begins = drawer.between(entry, Aspect::kNote, 0, 1) == 0;
     kind = begins ? NoteKind::members_change_begun : NoteKind::members_changed;
@@ -329,13 +329,13 @@ bool is_certain(const Fault& fault, const Params& params) {
   // This fault begins at time 0, when no node has started yet. So no node can be paused, and no
   // node has a role such as LEADER.
   if (fault.trigger().at_ms() == 0 && (by_role || fault.kind() == PAUSE)) return false;
-  // A BRIDGE fault separates two groups of nodes that both still reach the node in the middle. It
-  // has no effect if one of the groups is empty.
+  // A BRIDGE fault splits the cluster into two groups, which cannot reach each other, but can both
+  // reach the target node. It has no effect if one of the groups is empty.
   if (fault.kind() == BRIDGE) {
     return fault.peer_size() > 0 && fault.peer_size() < params.nodes() - 1;
   }
-  // A fault that damages a disk may find the disk empty, and then damages nothing. Its only certain
-  // effect is the crash of the node, if the fault includes one.
+  // Damage to a disk is not certain, because the disk may still be empty. Such a fault is sure to
+  // have an effect only if it also crashes the node.
   if (traits.damages) return takes_down(fault);
   return traits.certain;
 }
@@ -424,9 +424,9 @@ std::optional<NoteKind> note_named(std::string_view name) {
 
 bool has_end(const Fault& fault) {
   const FaultTraits& traits = traits_of(fault.kind());
-  // Some faults are over at once and have no duration, such as a single clock jump or damage to a
-  // disk. Damage with `restart` set is different: it also crashes the node, and the duration says
-  // how long the node stays down.
+  // Two kinds of faults are over at once, and so have no duration: a single action such as a clock
+  // jump, and damage to a disk that leaves the node running. If `restart` is set, the damage also
+  // crashes the node, and the duration says how long it stays down.
   if ((traits.at_once && !fault.has_period_ms()) ||
       (has_field(fault.kind(), "restart") && !fault.restart())) {
     return false;

@@ -24,10 +24,9 @@ std::vector<Fault> draw_plan(uint64_t seed, const Params& params);
 // target.
 bool is_certain(const Fault& fault, const Params& params);
 
-// Makes sure that at least one fault of the plan will have an effect, because the run might
-// otherwise test nothing. If no fault is sure to have one (see is_certain()), the function replaces
-// the last fault with the crash of a node. It does so even if Params::Faults excludes crashes. An
-// empty plan stays empty.
+// Makes sure that at least one fault in the plan will have an effect, so that the run tests
+// something. If is_certain() is false for all faults, the function replaces the last fault with the
+// crash of a node, even if Params::Faults allows no crashes. An empty plan stays empty.
 void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
 // The maximum time in a plan, in milliseconds. It is longer than any run, and short enough that it
@@ -43,9 +42,9 @@ inline constexpr FaultKind kLastDrawnKind = FALSE_ALARM;
 // REQUIRES: repeat_error(fault) is empty.
 std::vector<Fault> without_repeats(const Fault& fault);
 
-// Some faults act on a random follower (a target with the role RANDOM_FOLLOWER). This function
-// decides in advance which of the followers it will be, so that no random choices are needed during
-// the run. The choice is computed from the seed and the fault's id, and stored in Target::pick.
+// Chooses a follower for each target with the role RANDOM_FOLLOWER, and stores the choice in
+// Target::pick. This is done in advance, so that no random choices are needed during the run. The
+// choice depends on the seed and the fault's id.
 void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
 // Chooses at random which nodes the simulator repairs and reconnects at the end of a run, to test
@@ -76,13 +75,14 @@ PlanError complete_plan(std::vector<Fault>& plan, const Params& params, size_t& 
 
 // Returns true if the fault stops its target nodes, and they stay down until the fault ends.
 bool takes_down(const Fault& fault);
-// Returns true if the fault ends when its duration has passed. Returns false if the fault acts only
-// at one moment, as damage to a disk does. Also returns false if no duration is given: the fault
-// then lasts until the simulator repairs the nodes at the end of the run.
+// Returns true if the fault lasts for a set duration and then ends. Returns false in two cases:
+// - The fault is over at once, as damage to a disk is.
+// - No duration is given, so the fault lasts until the simulator repairs the nodes at the end of
+//   the run.
 bool has_end(const Fault& fault);
 
-// Nodes report what happens to them in notes, such as "became_leader". Returns the kind of note
-// with this name, or nullopt if there is none. core/note.h lists all notes.
+// Returns the kind of note with this name, or nullopt if there is none. A note is an event that a
+// node reports, such as "became_leader". core/note.h lists them all.
 std::optional<NoteKind> note_named(std::string_view name);
 
 // Returns a text that says when a fault begins, such as "at 400 ms" or "as soon as n2 leads, 30 ms

@@ -94,9 +94,9 @@ PlanError trigger_error(const Trigger& trigger, const Params& params) {
           "trigger.at_ms"};
 }
 
-// Returns the name of a field that is set, although this kind of fault does not use it. Such a
-// field is reported as an error, so that the user notices the mistake. Returns an empty string if
-// there is no such field.
+// Returns the name of a field that is set in `fault` but means nothing for this kind of fault, or
+// an empty string if there is none. The caller reports such a field as an error, because it is
+// probably a mistake.
 std::string unused_field(const Fault& fault) {
   constexpr std::string_view kForAll[] = {"id",     "trigger", "duration_ms", "kind",
                                           "target", "times",   "every_ms"};
@@ -123,8 +123,7 @@ bool overlap(Role a, Role b) {
   const auto has_leader = [](Role role) {
     return role == LEADER || role == LEADER_MAJORITY || role == LEADER_MINORITY;
   };
-  // RANDOM_FOLLOWER selects a random node for each target, so two targets with this role can be
-  // different nodes.
+  // RANDOM_FOLLOWER may appear twice, because it can select a different node each time.
   return (a == b && a != RANDOM_FOLLOWER) || (has_leader(a) && has_leader(b));
 }
 
@@ -145,14 +144,13 @@ PlanError role_error(const Fault& fault, const std::string& field, Role role,
   return {};
 }
 
-// Returns true if the fault should separate its targets from the rest of the cluster, but there is
-// no rest because all nodes are targets. Such a fault would have no effect.
+// Returns true if the fault tries to cut its targets off from the other nodes, although every node
+// is a target. Such a fault would have no effect.
 bool leaves_nobody(const Fault& fault, const std::set<int64_t>& nodes, const Params& params) {
   const FaultKind kind = fault.kind();
   const FaultScope scope = traits_of(kind).scope;
-  // True if this kind of fault acts on the links between two sets of nodes, `target` and `peer`. If
-  // `peer` is empty, such a fault acts on the links between the targets and the rest of the
-  // cluster.
+  // True if this kind of fault, when `peer` is empty, acts on the links between its targets and all
+  // other nodes.
   const bool from_the_rest = (scope == FaultScope::kCut || scope == FaultScope::kLink) &&
                              has_field(kind, "peer") && kind != BRIDGE;
   return from_the_rest && fault.peer_size() == 0 && !fault.clients() && params.nodes() > 1 &&

@@ -1,5 +1,5 @@
-// Creates texts that describe the faults, noise and operations of a run. They are used in traces,
-// and in the scenario files that `tallysim shrink` writes.
+// Describes the faults, the disturbed messages and the operations of a run in words. The texts are
+// used in traces, and in the scenario files that `tallysim shrink` writes.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -91,8 +91,8 @@ std::string messages_text(const Fault& fault) {
   }
 }
 
-// Returns the details that follow the description of an increment, such as ", not above 100, with a
-// key". They give its bounds, and say how the client sends it.
+// Returns the end of an increment's description, which gives its bounds and says how the client
+// sends it. An example is ", not above 100, with a key".
 std::string details_text(const ClientOperation& operation) {
   std::string text;
   if (operation.has_lower()) text += fmt::format(", not below {}", operation.lower());

@@ -253,9 +253,9 @@ std::string signs_error(const Scenario& scenario, int& culprit) {
   return {};
 }
 
-// Calls `check` for each element of a repeated field, and returns the first error, or an empty
-// string if there is none. Sets `culprit` to the index of the element with the error. If `prefix`
-// is not empty, the message begins with `prefix` and the element's number, counted from 1.
+// Calls `check` for each item, and returns the first error, or an empty string if there is none.
+// Sets `culprit` to the index of the wrong item. With a `prefix` such as "operation", an error in
+// the third item begins with "operation 3".
 template <class Items, class Check>
 std::string first_error(const Items& items, std::string_view prefix, int& culprit, Check check) {
   for (culprit = 0; culprit < items.size(); ++culprit) {
@@ -266,8 +266,8 @@ std::string first_error(const Items& items, std::string_view prefix, int& culpri
   return {};
 }
 
-// Computes the parameters of a run. The values in the scenario replace those in `base`, and the
-// assignments from the command line replace both. Returns an error message, or an empty string.
+// Computes the parameters of a run. It starts with `base`, then applies the values in the scenario,
+// and finally the assignments from the command line. Returns an error message, or an empty string.
 std::string combine_params(const Params& base, const Scenario& scenario,
                            const std::vector<std::string>& assignments, Params& params) {
   params = base;
@@ -334,10 +334,9 @@ std::string parse_scenario(std::string_view text, std::string_view name, Scenari
 std::string make_run_spec(const Scenario& scenario, uint64_t seed,
                           const std::vector<std::string>& assignments, RunSpec& spec,
                           ScenarioPart* culprit) {
-  // The user has chosen no scenario, so the seed decides what to run. Some seeds give a fully
-  // random run, and others a variation of a file in scenarios/ (see sim/plan/stories.h). Fall back
-  // to a fully random run if the variation conflicts with the user's --set options, or if the run
-  // tests anything other than a single group of Tally.
+  // The user has given only a seed. For some seeds, the run is a variation of a file in scenarios/
+  // (see sim/plan/stories.h). Use a fully random run instead if the variation conflicts with the
+  // --set options, or if the run tests something other than a single Tally group.
   if (scenario.SerializeAsString() == swarm_scenario().SerializeAsString()) {
     const std::optional<Scenario> story = draw_story(seed);
     if (story && make_run_spec(*story, seed, assignments, spec).empty() &&
@@ -360,8 +359,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   Params base = scenario.swarm() ? draw_params(seed) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;
-  // If the run tests another system or another state machine, adjust the parameters to it. Then
-  // apply the values from the scenario and from --set again, because they take precedence.
+  // If the run tests something other than Tally's counters, adjust the base parameters to suit it.
+  // Then apply the values from the scenario and from --set again, because they take precedence.
   const std::unique_ptr<System> system = make_system(spec.params);
   if (system != nullptr) fit_params(*system, base);
   if (!has_counters(spec.params)) fit_to_larger_state(base);
@@ -382,9 +381,9 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   spec.plan = draw_plan(seed, spec.params);
   make_certain(seed, spec.params, spec.plan);
   if (system != nullptr) fit_plan(*system, spec.plan);
-  // For each fault in the plan, its position in the scenario, so that error messages can name the
-  // right fault. The positions in the plan are different, because the plan begins with the random
-  // faults, and contains a repeated fault (`times`) once for each repetition.
+  // places[i] is the position in the scenario file of the fault spec.plan[i], for use in error
+  // messages. The two positions can differ, because the plan begins with the random faults, and has
+  // a separate element for each repetition of a fault.
   std::vector<int> places(spec.plan.size(), 0);
   PlanError wrong;
   for (int place = 0; place < scenario.fault_size(); ++place) {
@@ -435,8 +434,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 
 std::string place_of(const ScenarioPart& part, const TextPlaces& places) {
   if (part.field.empty()) return {};
-  // Find the position of the wrong field in the text. If the field is missing there, use the
-  // position of the protobuf message that should contain it, such as `trigger`.
+  // Find the line and column of the wrong field. If the field is missing from the text, point to
+  // the block that should contain it. For example, use `trigger` instead of `trigger.at_ms`.
   for (std::string path = part.path; !path.empty();) {
     const std::string place =
         places.of(fmt::format("{}[{}].{}", part.field, std::max(0, part.index), path));
@@ -492,8 +491,8 @@ Scenario spelled_out(const RunSpec& spec) {
   Scenario scenario;
   scenario.set_seed(static_cast<int64_t>(spec.seed));
   *scenario.mutable_params() = spec.params;
-  // The scenario already contains all faults of the plan, so no random faults must be added when
-  // the scenario is run. An interval of 0 switches random faults off.
+  // Switch random faults off, by setting their interval to 0. The scenario lists all faults of the
+  // plan explicitly, so running it must not add any more.
   scenario.mutable_params()->mutable_faults()->set_interval_ms(0);
   for (const Fault& fault : spec.plan) *scenario.add_fault() = fault;
   for (const int64_t node :

@@ -1,6 +1,8 @@
-// Scenarios are runs that are described in text files. sim/plan/scenario.proto defines the format.
-// The functions in this file read a scenario, combine it with a seed and with --set options into
-// the complete description of a run, and check whether the run ended as the scenario expects.
+// A scenario is a text file that describes a run, in the format of sim/plan/scenario.proto. The
+// functions in this file:
+// - parse a scenario,
+// - combine it with a seed and --set options into the complete description of a run, and
+// - check whether the run ended as the scenario expects.
 #pragma once
 
 #include <cstdint>
@@ -44,9 +46,9 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
                           const std::vector<std::string>& assignments, RunSpec& spec,
                           ScenarioPart* culprit = nullptr);
 
-// Returns the position of `part` in the scenario's text as "name:line:column: ". If a required
-// field is missing in the text, returns the position of the protobuf message that should contain
-// it. Returns an empty string if no position is known.
+// Returns where `part` is in the scenario's text, as "name:line:column: ". For a field that is
+// missing from the text, the result points to the block that should contain it. Returns an empty
+// string if no position is known.
 std::string place_of(const ScenarioPart& part, const TextPlaces& places);
 
 // Returns the scenario that is used when a run is started with only a seed: all parameters and
@@ -61,9 +63,9 @@ Scenario swarm_scenario();
 //   "expectation", and says what was different.
 void apply_expectations(const Scenario& scenario, RunResult& result);
 
-// Returns a scenario that describes this run completely. It contains all parameters, all faults,
-// and the healed nodes, which the simulator repairs at the end of the run. So none of them is
-// chosen at random when the scenario is run.
+// Returns a scenario that describes this run completely. It lists all parameters, all faults, and
+// the nodes that the simulator repairs at the end, so that none of them is left to chance when the
+// scenario is run.
 Scenario spelled_out(const RunSpec& spec);
 // Converts the scenario to text that parse_scenario() can read.
 std::string scenario_text(const Scenario& scenario);

@@ -19,8 +19,8 @@ namespace {
 constexpr uint64_t kSeedsPerStory = 8;
 
 // The random choices that turn a scenario file into a slightly different run, such as which file is
-// used and how its times change. Passing one of these values to draw() gives each choice its own,
-// independent random number.
+// used and how its times change. Each choice gets its own random number, because its value here is
+// one of the inputs to draw().
 enum class Aspect : uint64_t {
   kIsStory,
   kWhich,
@@ -72,8 +72,8 @@ void change_times(StoryDrawer& drawer, Fault& fault) {
 // runs get random rates of lost messages, or less exact clocks. Timeouts are never changed, because
 // the timing of the scenario's faults depends on them.
 void change_params(const StoryDrawer& drawer, const Params& drawn, Params& params) {
-  // The scenario limits the number of events in its run. Replace this limit, because it is too low
-  // for a run with the random faults that add_random_faults() adds.
+  // Replace the scenario's limit on the number of events. That limit is too low once
+  // add_random_faults() has added more faults to the run.
   params.set_event_count_max(drawn.event_count_max());
   if (drawer.between(Aspect::kClock, 1, 2) == 1) *params.mutable_clock() = drawn.clock();
   params.mutable_workload()->set_silent_end(drawer.between(Aspect::kSilent, 1, 3) == 1);
@@ -87,8 +87,8 @@ void change_params(const StoryDrawer& drawer, const Params& drawn, Params& param
   network.set_fifo(drawn.network().fifo());
 }
 
-// The number of election timeouts at the start of the run during which no random fault begins. This
-// gives the cluster time to commit some entries, without which the run would test very little.
+// No random fault begins during the first kCalmTimeouts election timeouts of the run. This gives
+// the cluster time to commit some entries. A run without any commits would test very little.
 constexpr int64_t kCalmTimeouts = 15;
 
 // Changes `params` so that the run follows its scenario file up to a random moment, and gets random
@@ -107,8 +107,8 @@ void add_random_faults(const StoryDrawer& drawer, const Params& drawn, Params& p
     faults.set_change_members(0);
     faults.set_new_disk(0);
   }
-  // The run goes on for another `rest_ms`, with random faults. Limit the average time between two
-  // faults to a quarter of that, so that at least one fault happens.
+  // Random faults happen during the last `rest_ms` of the run. Limit the average time between them
+  // to a quarter of `rest_ms`, so that at least one fault happens.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));

@@ -20,9 +20,9 @@ namespace tally::sim {
 // this function.
 std::span<const std::string_view> story_texts();
 
-// For one in eight seeds, returns one of the files in scenarios/ with small random changes. For all
-// other seeds, returns nullopt. The returned scenario sets all parameters. It has no expectations,
-// because those of the file may not hold after the changes.
+// For one in eight seeds, returns a scenario from scenarios/ with small random changes. For all
+// other seeds, returns nullopt. The result sets every parameter. The file's `expect` entries are
+// dropped, because they may no longer hold after the changes.
 std::optional<Scenario> draw_story(uint64_t seed);
 
 }  // namespace tally::sim

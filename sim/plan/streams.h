@@ -32,8 +32,8 @@ enum class Stream : uint64_t {
   // The random numbers that make the clocks inexact. Each node gets two: one for the offset of its
   // clock, and one for its speed.
   kClock = 6,
-  // The random numbers that decide how long a node collects input before it wakes up and handles
-  // all of it together. Each wake-up of each node gets its own number.
+  // The random numbers that decide how long a node lets its input pile up before it handles all of
+  // it at once. A new number is used for each such wait.
   kGrouping = 7,
   // The random numbers behind the election timeouts. Each node gets one number, and uses it as the
   // seed from which it computes its timeouts.
@@ -41,8 +41,8 @@ enum class Stream : uint64_t {
   // The random numbers that serve as the ids of data directories. A node gets a new id whenever it
   // loses its directory, so that the other nodes can notice the loss.
   kIdentity = 9,
-  // Gives a node a new random number each time that it starts. The node uses this number to create
-  // ids that differ from those before the restart, for example for the requests that it forwards.
+  // The random number that a node gets each time that it starts. The node builds ids from it, for
+  // example for forwarded requests, so that it does not reuse an id from before the restart.
   kIncarnation = 10,
   // The random numbers that choose which nodes the simulator repairs and reconnects at the end of
   // the run. Each node gets one number (see draw_healed()).

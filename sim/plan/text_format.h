@@ -22,9 +22,9 @@ class TextPlaces {
   // Returns the position of a field as "name:line:column: ", or an empty string if the text does
   // not contain the field. Lines and columns are counted from 1.
   //
-  // `path` identifies the field, as in "fault[2].target[0].node". Elements of repeated fields are
-  // counted from 0, and a missing index means [0]. If the last field in the path is repeated, the
-  // index can also be given as `index`.
+  // `path` identifies the field, as in "fault[2].target[0].node". Indexes are counted from 0, and a
+  // missing index means [0]. The last index can also be passed separately: of("fault", 2) is the
+  // same as of("fault[2]").
   std::string of(std::string_view path, int index = 0) const;
   // Returns a TextPlaces whose paths are relative to the message `field`. For example,
   // inside("target").of("node") is the same as of("target.node").

@@ -31,9 +31,8 @@ bool parse_marks(std::string_view text, std::vector<uint16_t>& marks) {
   return true;
 }
 
-// Writes `marks` into the capsule as text. There is one mark for each event: 16 bits of the hash of
-// the run up to this event. Each mark becomes four hexadecimal digits, and each line holds
-// kMarksPerLine marks.
+// Writes `marks` into the capsule as text. A mark is a 16-bit hash of the run up to one event. Each
+// mark becomes four hexadecimal digits, and each line holds kMarksPerLine marks.
 void print_marks(const google::protobuf::RepeatedField<uint32_t>& marks, Capsule& capsule) {
   for (int i = 0; i < marks.size(); ++i) {
     if (i % static_cast<int>(kMarksPerLine) == 0) capsule.add_marks();
@@ -141,9 +140,8 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   const auto count = static_cast<uint64_t>(report.checkpoint_size());
   if (count == 0) return capsule;
   // A long run has too many checkpoints to save them all. So keep only every second one, or every
-  // fourth, and so on, until few enough are left. Using powers of two keeps different runs
-  // comparable: a run that keeps every second checkpoint also has all that a run with every fourth
-  // one keeps.
+  // fourth, and so on, until few enough are left. The step is a power of two, so that any two runs
+  // have checkpoints in common and can be compared.
   uint64_t stride = 1;
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
@@ -228,10 +226,9 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Part
   if (fingerprint(capsule) == fingerprint(result)) return ReplayOutcome::kReproduced;
   if (result.verdict != RunResult::Verdict::kOk) return ReplayOutcome::kDiverged;
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());
-  // The replay has succeeded, but this shows that the failure is gone only if the replay met the
-  // same situation. If it differed from the recorded run even before the first fault, it has tested
-  // something else. This cannot happen if the recorded run had no faults, because `first_fault` is
-  // then 0.
+  // The replay has succeeded. This proves that the failure is gone only if the replay matched the
+  // recorded run until the first fault. Otherwise it has tested a different situation. If the
+  // recorded run had no faults, `first_fault` is 0, and any successful replay is accepted.
   const bool another_run = !parting.same && parting.first <= first_fault;
   return another_run ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
 }

@@ -2,9 +2,8 @@
 // everything that is needed to repeat the run: its parameters, its faults, and the nodes that the
 // simulator repairs and reconnects at the end.
 //
-// A capsule also records how the run went: a fingerprint of the failure, and digests (hash values)
-// taken at many points of the run. With them, judge_replay() finds out whether the failure still
-// happens when the run is repeated.
+// A capsule also records how the run failed, and hashes of the run at many points. When the run is
+// repeated, judge_replay() uses them to find out whether the failure still happens.
 #pragma once
 
 #include <cstdint>
@@ -25,10 +24,11 @@ inline constexpr int64_t kCapsuleVersion = 1;
 // may still contain errors.
 bool looks_like_capsule(std::string_view text);
 
-// Parses the text of a saved failing run into `capsule`, and ignores unknown fields. Returns an
-// empty string on success, and otherwise the first error as "name:line:column: reason", where
-// `name` is the file name. If `places` is not null, it receives the line and column of every field
-// in capsule.scenario().
+// Parses the text of a saved failing run into `capsule`. Unknown fields are ignored. `name` is the
+// file name for error messages. If `places` is not null, it receives the line and column of every
+// field in capsule.scenario().
+//
+// Returns an empty string on success, and otherwise the first error as "name:line:column: reason".
 std::string parse_capsule(std::string_view text, std::string_view name, Capsule& capsule,
                           TextPlaces* places = nullptr);
 
@@ -49,9 +49,9 @@ std::string fingerprint(const RunResult& result);
 // differ only in their final state, the difference is reported at event N + 1.
 struct Parting {
   bool same = true;  // true if no difference was found
-  // If the runs differ, the first difference is at an event from `first` to `last`, inclusive. If
-  // both runs have recorded a hash after every event up to that point, the exact event is known,
-  // and `first` equals `last`.
+  // The first difference lies somewhere between the events `first` and `last`, inclusive. The two
+  // are equal if the exact event is known, because both runs have recorded a hash for every event
+  // up to there.
   uint64_t first = 0;
   uint64_t last = 0;
 };
@@ -87,10 +87,10 @@ DigestTrail trail_of(const RunResult& result);
 enum class ReplayOutcome : uint8_t {
   kReproduced,  // the run fails with the same fingerprint, even if its digest differs
   kGone,        // the run is ok, and was identical to the recorded run until the first fault
-  // The repeated run does not show whether the failure is gone. One of these has happened:
+  // The repeated run does not show whether the failure is gone, for one of these reasons:
   // - It succeeded, but differed from the recorded run even before the first fault.
   // - It failed in another way.
-  // - Its verdict is vacuous or undecided, so it proves nothing.
+  // - It tested too little (verdict "vacuous"), or the checker gave up (verdict "undecided").
   kDiverged,
 };
 // Compares the result of a repeated run with the capsule, which describes how the original run has

@@ -52,10 +52,9 @@ bool is_about_the_end(const std::string& oracle) {
   return oracle == "liveness" || oracle == "convergence" || oracle == "hang";
 }
 
-// Returns a text to search for in the trace, to find the lines about this operation. An example is
-// "get c0". If `any_delta` is true, the text for an increment leaves out the amount, so that it
-// finds all increments of the counter. This helps to explain a wrong sum, because any of them may
-// have contributed to it.
+// Returns a text, such as "get c0", that finds the trace lines about this operation. If `any_delta`
+// is true, the text matches all increments of the counter, whatever their amount. This is used to
+// explain a wrong sum, to which any of them may have contributed.
 std::string request_words(const Operation& operation, bool any_delta) {
   if (operation.kind == Operation::Kind::kGet) return "get " + operation.counter;
   const std::string increment = "increment " + operation.counter + " by ";
@@ -74,9 +73,9 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
   return involved;
 }
 
-// If a client got a wrong answer, the violation names the log entry that this answer belongs to.
-// This function returns the state of the first node that committed this entry, at the time of the
-// commit. It returns null for other kinds of violations, or if the entry was never committed.
+// Finds the moment at which the log entry behind a wrong answer was first committed, and returns
+// the state of the committing node at that moment. Returns null if the violation is not about a
+// wrong answer, or if the entry was never committed.
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
   const LogIndex entry = result.violation->entry;
   const std::string& oracle = result.violation->oracle;
@@ -113,8 +112,8 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
     events.push_back(commit->event);
     if (violation.oracle == "reads") events.push_back(violation.event);
   }
-  // If two leaders were elected in one term, the explanation must show both elections. The first
-  // one need not be among the causes of the second, so add all elections explicitly.
+  // If two leaders were elected in one term, the explanation must show both elections. Tracing back
+  // the causes of the second election may miss the first one, so add all elections here.
   if (violation.clause == "two leaders in one term") {
     for (const Story::Line& line : story.lines()) {
       if (line.tells(NoteKind::became_leader)) events.push_back(line.event);
@@ -145,9 +144,9 @@ std::vector<Named> named_requests(const RunResult& result, const std::vector<Sto
     Named one{request.words, request.invoke_ns, INT64_MAX};
     if (result.violation->oracle != "exactly-once") {
       one.to_ns = request.return_ns.value_or(INT64_MAX);
-      // A text such as "get c0" may match several requests in the trace. To make `words` unique,
-      // add the session and the sequence number to it. They are copied from the trace line in which
-      // the client first sends the request.
+      // A text such as "get c0" may match several requests in the trace. So find the line in which
+      // the client first sends this request, and use the longer text from there. It includes the
+      // session and the sequence number, which makes it unique.
       const std::string client = fmt::format("client {}", request.client);
       for (const Story::Line& line : past) {
         const size_t at = line.text.find(one.words);
@@ -171,8 +170,8 @@ bool is_named(const std::vector<Named>& named, const Story::Line& line) {
 }
 
 std::string line_text(const Story::Line& line) {
-  // A line without an event is a placeholder from last_lines(), such as "... 12 lines in between".
-  // Print it without a time, and tell the user how to see the missing lines.
+  // A line with the event number 0 is only a placeholder, such as "... 12 lines in between". Print
+  // it without a time, and tell the user how to see the missing lines.
   if (line.event == 0) return fmt::format("       {} (--all shows them)\n", line.text);
   return trace_line(line.at, line.who, line.text) + "\n";
 }
@@ -197,8 +196,8 @@ bool is_landmark(const std::vector<Named>& named, const Story::Line& line) {
          tells_end_of_leadership(line) || is_named(named, line);
 }
 
-// Returns the lines from the first fault on. The lines before it are left out, except for two
-// kinds: the last election before the fault, and the requests that the violation is about.
+// Drops the lines before the first fault, and returns the rest. Two kinds of earlier lines are
+// kept: the last election before the fault, and the requests that are involved in the violation.
 std::vector<Story::Line> from_first_fault(const std::vector<Named>& named,
                                           const std::vector<Story::Line>& lines) {
   const auto fault = std::find_if(lines.begin(), lines.end(),
@@ -233,9 +232,9 @@ using Deeds = std::map<std::pair<std::string, std::string>, int>;
 // If a node does the same thing again and again, `explain` prints only this many lines about it.
 constexpr int kTold = 2;
 
-// Returns true if a line of the trace only repeats what its host or client has already done twice.
-// A line has the form "cause -> action; action", and only the actions are compared. Actions that
-// differ only in their numbers are treated as equal.
+// Returns true if the node or client has already done everything in this trace line twice. A line
+// has the form "cause -> action; action", and only the actions are compared. Numbers are ignored,
+// so "votes for n2" repeats "votes for n3".
 bool is_repeat(const Story::Line& line, Deeds& deeds) {
   constexpr std::string_view kArrow = " -> ";
   std::string_view rest = line.text;
@@ -251,16 +250,16 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
 }
 
 // Returns true if the same line has already been shown twice since the last fault or change of
-// leadership. Lines about the requests involved in the violation are counted separately, so that
-// they are not hidden just because earlier, harmless requests looked the same.
+// leadership. Requests that are involved in the violation have their own count. Otherwise, earlier
+// harmless requests with the same text could hide them.
 bool is_exact_repeat(const std::vector<Named>& named, const Story::Line& line, Deeds& deeds) {
   if (is_landmark({}, line)) deeds.clear();
   return ++deeds[{is_named(named, line) ? "involved " + line.who : line.who, line.text}] > kTold;
 }
 
-// Replaces each sequence of lines for which `is_repeated` returns true with one line such as "... 5
-// more like those above". A sequence of only one line is kept, because replacing it would save
-// nothing.
+// Replaces each series of repeated lines with one line such as "... 5 more like those above".
+// `is_repeated` decides which lines are repetitions. A single repeated line is kept, because
+// replacing it would save nothing.
 template <class IsRepeated>
 std::vector<Story::Line> without_repeats(const std::vector<Story::Line>& lines,
                                          IsRepeated is_repeated) {
@@ -285,9 +284,8 @@ std::vector<Story::Line> without_repeats(const std::vector<Story::Line>& lines,
   return kept;
 }
 
-// If an explanation is too long, its first `end` lines are left out, except for the most important
-// ones. This function returns a flag for each of these lines, which is true if the line is kept. It
-// keeps:
+// Decides which of the first `end` lines are important enough to stay when a long explanation is
+// shortened. Returns a flag for each of them, which is true for:
 // - all lines about a request that is involved in the violation, and
 // - the last kLandmarksMax lines about faults, changes of leadership, or the final check of the
 //   nodes.
@@ -372,8 +370,8 @@ std::string in_words(std::string reason, const History& history,
 }
 
 int64_t violation_ns(const RunResult& result, const Story& story) {
-  // The oracle "witness" finds its violations only after the run has ended. It helps the reader
-  // more to know when the log entry in question was committed, so return that time.
+  // The "witness" check runs only after the simulation has ended, so the time at which it failed
+  // says nothing. Return the time at which the offending log entry was committed instead.
   const Story::NodeState* commit = commit_of_entry(result, story);
   if (commit != nullptr && result.violation->oracle == "witness") {
     return commit->at.time_since_epoch().count();

@@ -20,10 +20,10 @@ namespace tally::sim {
 std::string_view promise_of(const std::string& oracle);
 
 // Returns the time at which the violation in `result` happened, in nanoseconds. This is usually the
-// end of the run, because a run stops at its first violation. But two kinds of violations are found
-// only after the run:
-// - For wrong answers to clients, the result is the time when the last of these requests ended.
-// - For a wrong log entry, it is the time when the entry was first committed.
+// end of the run, because a run stops at its first violation. Two kinds of violations are found
+// only afterwards, and get an earlier time:
+// - Wrong answers to clients: the time when the last request involved ended.
+// - A wrong log entry: the time when the entry was first committed.
 // REQUIRES: `result` contains a violation, and `story` was recorded in the same run.
 int64_t violation_ns(const RunResult& result, const Story& story);
 
@@ -32,8 +32,8 @@ struct Outline {
   // The selected lines, oldest first. Where lines were left out, a placeholder such as "... 12
   // lines in between" may stand for them. A placeholder has an empty `who`.
   std::vector<Story::Line> lines;
-  // How many trace lines describe events that led to the violation, before any of them are left
-  // out. 0 if there was no violation.
+  // The total number of trace lines that led to the violation, including those that are left out of
+  // `lines`. 0 if there was no violation.
   size_t past_count = 0;
   // The number of lines that led to the violation, not counting the routine lines before the first
   // fault. 0 if there was no violation.
@@ -57,9 +57,9 @@ Outline outline_of(const RunResult& result, const Story& story, size_t line_coun
 std::string explain_text(const RunSpec& spec, const RunResult& result, const Story& story,
                          size_t line_count_max);
 
-// Rewrites `reason`, a message of the linearizability checker, so that it describes operations as
-// the trace does: with client numbers and times in milliseconds. `culprits` are the positions in
-// `history` of the operations that the message mentions.
+// Makes a message of the linearizability checker easier to read: returns `reason` with its
+// operations described as in the trace, with client numbers and times in milliseconds. `culprits`
+// lists these operations, as positions in `history`.
 std::string in_words(std::string reason, const History& history,
                      const std::vector<size_t>& culprits);
 

@@ -25,7 +25,7 @@ bool is_endpoint(std::string_view who) {
   return !who.empty() && who.back() >= '0' && who.back() <= '9';
 }
 
-// Returns the name of a node or client without the space that "client 0" contains.
+// Removes the spaces from a name, so that "client 0" becomes "client0".
 std::string one_word(std::string name) {
   std::erase(name, ' ');
   return name;
@@ -33,10 +33,11 @@ std::string one_word(std::string name) {
 
 // ---- ShiViz
 
-// A vector clock describes one moment of a run. For each process (node or client), it says how many
-// events of this process could have influenced this moment.
+// A vector clock says which events could have influenced a given moment of the run. For example,
+// {n1: 3, n2: 5} means the first three events of n1, and the first five of n2.
 using VectorClock = std::map<std::string, uint64_t>;
-// The vector clocks of one process. Each is valid from the given time on, until the next one.
+// The vector clock of one node or client over time. Each entry is valid from its time until the
+// time of the next entry.
 using ClockHistory = std::map<VirtualTime, VectorClock>;
 
 VectorClock clock_at(const ClockHistory& history, VirtualTime at) {
@@ -44,9 +45,9 @@ VectorClock clock_at(const ClockHistory& history, VirtualTime at) {
   return next == history.begin() ? VectorClock() : std::prev(next)->second;
 }
 
-// Returns the vector clock that the caller should update for an event at the time `at`. This is the
-// newest clock in `history`. If that clock is older than `at`, it must stay as it is, so the
-// function adds a copy for the time `at` and returns the copy.
+// Returns the vector clock for the time `at`, for the caller to update. If the newest entry in
+// `history` is older than `at`, the function first adds a copy of it for this time, so that the
+// caller does not change the past.
 VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
   if (history.empty()) return history[at];
   const auto newest = std::prev(history.end());
@@ -81,8 +82,8 @@ std::string json_of(const VectorClock& clock) {
 // A diagram shows at most about this many trace lines.
 constexpr size_t kLineCountMax = 60;
 
-// Writes a text in such a way that Mermaid does not take any part of it for a command. Long texts
-// get line breaks.
+// Escapes the characters in `text` that have a special meaning in Mermaid, and breaks long texts
+// into several lines.
 std::string mermaid_text(std::string_view text) {
   constexpr size_t kColumns = 44;
   std::string out;
@@ -121,8 +122,8 @@ void shorten(std::vector<Story::Line>& lines) {
   lines.insert(lines.erase(begin, end), left_out);
 }
 
-// Returns `effects` without its reports of lost messages, because the diagram already shows those
-// as arrows. `effects` is the part of a trace line that says what an event has caused.
+// Removes the reports of lost messages from `effects`, because the diagram already shows these
+// messages as arrows. `effects` is the part of a trace line that says what an event has caused.
 std::string without_losses(std::string_view effects) {
   std::string kept;
   while (!effects.empty()) {
@@ -223,14 +224,14 @@ class SequenceDiagram {
 
   const int64_t node_count_;
   const std::vector<Story::Message>& messages_;
-  // For each event in the diagram, the messages that were handled or lost in it, as positions in
-  // messages_.
+  // Maps each event in the diagram to the messages that arrived or were lost in this event. The
+  // messages are given as positions in messages_.
   std::map<uint64_t, std::vector<size_t>> messages_of_;
-  // The sender and the sending time of each message in the diagram. A trace line that only reports
-  // such a sending is left out, because the message's arrow already shows it.
+  // Who sent each message in the diagram, and when. It is used to skip a client's trace line about
+  // sending a message, because the message's arrow already shows that.
   std::set<std::pair<std::string, VirtualTime>> sendings_;
-  // The messages that already have an arrow in the diagram, as positions in messages_. Needed to
-  // avoid that a message gets two arrows.
+  // The messages that already have an arrow, as positions in messages_. This keeps a message from
+  // being drawn twice.
   std::set<size_t> shown_;
   // The clients in the diagram. The set is sorted by the lengths of their names first, so that
   // "client 10" comes after "client 2".
@@ -253,8 +254,8 @@ std::string shiviz_log(const Story& story) {
   std::map<std::string, ClockHistory> clocks;
   auto next = arrived.begin();
   for (const Story::Line& line : story.lines()) {
-    // A process that receives a message could be influenced by everything that had influenced the
-    // sender. So add the sender's vector clock to the clock of the receiver.
+    // Whatever influenced the sender of a message can also influence its receiver. So merge the
+    // sender's vector clock into the receiver's.
     for (; next != arrived.end() && (*next)->event <= line.event; ++next) {
       const Story::Message& message = **next;
       const VectorClock sent =

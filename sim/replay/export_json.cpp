@@ -49,8 +49,8 @@ std::string_view name_of(MessageFate fate) {
 
 // Returns the type of a message in words, such as "vote request".
 std::string name_of(MessageType type) {
-  // Despite their names, these two types are also used for messages between a client and a node. So
-  // leave out the word "forwarded".
+  // These two types are also used between a client and a node, where nothing is forwarded. So leave
+  // the word "forwarded" out of their names.
   if (type == FORWARDED_REQUEST) return "request";
   if (type == FORWARDED_ANSWER) return "answer";
   std::string name = MessageType_Name(type);
@@ -87,8 +87,8 @@ class ChromeTrace {
     for (uint32_t node = 1; node <= static_cast<uint32_t>(spec.params.nodes()); ++node) {
       add_process(node, endpoint_text(Endpoint(node)));
     }
-    // The last client is the prober, which tests at the end of the run whether the nodes still
-    // work.
+    // The loop includes one extra client, which the simulator uses at the end of the run to test
+    // whether the cluster still works.
     for (uint32_t client = 0; client <= params_.workload().clients(); ++client) {
       add_process(kFirstClientProcess + client, fmt::format("client {}", client));
     }
@@ -117,7 +117,7 @@ class ChromeTrace {
   // The rows that Perfetto can show for a process.
   enum Row : uint32_t { kRole = 1, kEvents = 2, kLocalReads = 3, kFirstLane = 10 };
 
-  // Returns a time in the unit of the format, which is the microsecond.
+  // Converts nanoseconds to microseconds, which are the unit of time in this format.
   static std::string us_text(int64_t ns) { return fmt::format("{}.{:03}", ns / 1000, ns % 1000); }
 
   // Adds an event to the trace. `type` is its one-letter type in Chrome's Trace Event Format.
@@ -149,7 +149,8 @@ class ChromeTrace {
     add('X', process, row, begin_ns, name, fmt::format(R"("dur":{})", us_text(end_ns - begin_ns)));
   }
 
-  // Adds a span (something that has a beginning and an end) that may overlap with other spans.
+  // Adds a bar from `begin_ns` to `end_ns`. Unlike the bars of add_span(), it may overlap with
+  // other bars.
   void add_overlapping_span(uint32_t process, std::string_view category, size_t id,
                             int64_t begin_ns, int64_t end_ns, std::string_view name,
                             const std::string& details) {
@@ -253,8 +254,8 @@ class ChromeTrace {
   const RunResult& result_;
   const Story& story_;
   std::map<std::string, uint32_t> processes_;
-  // The rows that already have a name in the trace, as pairs of process and row. Needed because
-  // each row must get its name only once.
+  // The rows whose names have already been written to the trace, as pairs of process and row. Each
+  // name must be written only once.
   std::set<std::pair<uint32_t, uint32_t>> rows_;
   std::string events_;
 };

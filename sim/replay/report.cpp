@@ -52,8 +52,7 @@
 namespace tally::sim {
 namespace {
 
-// The approximate maximum number of lines in the list of important events that the page shows for a
-// violation.
+// Roughly the maximum number of lines in the page's summary of what led to a violation.
 constexpr size_t kOutlineCountMax = 80;
 
 // A page contains at most this many events, because browsers become slow with millions of events.
@@ -64,9 +63,9 @@ constexpr uint64_t kEventCountMax = 200'000;
 int64_t us_of(VirtualTime at) { return at.time_since_epoch().count() / 1000; }
 
 // Compresses the texts of a page. Many texts differ only in their numbers, such as "vote granted:
-// term 1" and "vote granted: term 2". Their common pattern, "vote granted: term \1", is stored
-// once. Each text is then written as the index of its pattern, followed by one number for each
-// placeholder "\1".
+// term 1" and "vote granted: term 2". So the class stores their common pattern once, with a
+// placeholder for each number. A text is then written as the index of its pattern, followed by its
+// numbers.
 class Texts {
  public:
   // Appends `text` to `row` in compressed form: the index of its pattern, followed by the numbers
@@ -205,9 +204,8 @@ class Report {
     out_ += "],\n";
   }
 
-  // Appends the number and the time of an event to a row. To keep the page small, it does not write
-  // the numbers themselves, but how much they differ from those in the previous row of the same
-  // list.
+  // Appends the number and the time of an event to a row. Both are written as differences from the
+  // previous row, which keeps the page small.
   void append_moment(uint64_t event, VirtualTime at) {
     const auto number = static_cast<int64_t>(event);
     append("{},{},", number - previous_event_, us_of(at) - previous_us_);
@@ -242,8 +240,8 @@ class Report {
   }
 
   // Returns the node states to put on the page. If the page begins in the middle of the run, the
-  // result also includes the last earlier state of each node, so that the page can show the node's
-  // state from its first event on.
+  // result also includes the state that each node had at that point. Otherwise the page would know
+  // nothing about a node until its state changes.
   template <class State>
   std::vector<State> drawn_states(const std::vector<State>& all) const {
     std::vector<State> states;
@@ -323,8 +321,8 @@ class Report {
     });
   }
 
-  // Writes the clients' operations for any state machine other than the counters.
-  // append_operations() does this for the counters.
+  // Writes the clients' operations if the run replicates something other than counters. Runs with
+  // counters use append_operations() instead.
   void append_requests() {
     append_rows("operations", story_.requests(), [&](const Story::Request& request) {
       append("{},{},{},{},", request.lane, request.begin_ns / 1000,
@@ -353,9 +351,9 @@ class Report {
     });
   }
 
-  // Returns the words with which a label says whose operation it shows: "client 2's", or "n1's
-  // local" for a client that runs inside the node n1. `lane` is the lane number from the
-  // operation's id.
+  // Returns the words for a label that say whose operation it is, such as "client 2's". For a
+  // client that runs inside the node n1, the result is "n1's local". `lane` is the number under
+  // which the operation's sender appears in the history.
   std::string owner_of(uint64_t lane) const {
     const std::optional<NodeId> node = node_of_local_lane(lane, spec_.params);
     if (node) return fmt::format("n{}'s local", node->value());

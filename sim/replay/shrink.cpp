@@ -23,22 +23,21 @@ namespace {
 using google::protobuf::FieldDescriptor;
 using ProtoMessage = google::protobuf::Message;
 
-// Shrinking simplifies a failing run by trying smaller runs. Each of them may have at most
-// kEventFactorMax times as many events as the failing run, plus kEventSlack. A run that exceeds
-// this limit is stopped and discarded.
+// Limits the length of the trial runs during shrinking. A trial run may have kEventFactorMax times
+// as many events as the failing run, plus kEventSlack. If it needs more, it is stopped and
+// discarded.
 constexpr int64_t kEventFactorMax = 4;
 constexpr int64_t kEventSlack = 20'000;
 // Some changes to a run, such as removing a node, alter all later random choices, so the failure
 // may disappear by chance. After such a change, shrinking tries up to this many other seeds to make
 // the failure happen again.
 constexpr uint64_t kOtherSeeds = 24;
-// Removing a node from a failing run can make the failure disappear by chance, so shrinking then
-// tries other seeds. This is the maximum number of seeds if the run is already small. It is higher
-// than kOtherSeeds, because small runs take little time.
+// How many other seeds to try if the failure disappears when nodes are removed from a run that is
+// already small. This is more than kOtherSeeds, because small runs take little time.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
-// A change that helps a lot, such as removing half of the operations, is tried with more seeds than
-// usual. These runs may have about kEventsForSeeds events in total: a run of 4,000 events is tried
-// with 50 seeds. The number of seeds is always between kOtherSeeds and kOtherSeedsMax.
+// A change that would help a lot, such as removing half of the operations, is worth trying with
+// many seeds. Shrinking tries as many as fit into kEventsForSeeds events: for a run of 4,000
+// events, that is 50 seeds. It tries at least kOtherSeeds and at most kOtherSeedsMax.
 constexpr int64_t kEventsForSeeds = 200'000;
 constexpr uint64_t kOtherSeedsMax = 80;
 // The maximum number of other seeds to try when clients are removed. Other seeds are needed because
@@ -59,15 +58,17 @@ constexpr size_t kManyOperations = 8;
 // lower_indexes() simulates one run for each number in each request. This is slow, so it is skipped
 // while more than this many operations are left.
 constexpr size_t kOperationsForIndexesMax = 64;
-// While a run is being shrunk, all messages on a link get the same random delay for this many
-// milliseconds (the parameter steady_ms). Normally, each message gets its own delay, and removing
-// one message would change the delays of all later ones. The value must be well below every
-// timeout, so that a message that is sent again gets a new delay.
+// During shrinking, all messages on a link get the same random delay for this many milliseconds
+// (the parameter steady_ms). If each message got its own delay, removing one message would change
+// the delays of all later ones.
+//
+// The value must be well below every timeout, so that a message gets a new delay when it is sent
+// again.
 constexpr int64_t kSteadyMs = 1;
 constexpr int kSteadyTriesMax = 3;
-// The last steps of shrinking need a separate run for each small change, which is too slow for a
-// large scenario. They are skipped as long as the scenario's faults, operations and other events
-// happen at more than this many different times.
+// The last steps of shrinking are skipped while the run has more than this many points in time at
+// which a fault, an operation or another event is scheduled. These steps need a separate run for
+// each small change, which would be too slow.
 constexpr size_t kTimesMax = 40;
 // While a hanging run is being shrunk, each attempt is stopped after this many events and treated
 // as a hang. This is about ten times as many events as a normal run has.
@@ -168,7 +169,7 @@ class Shrinker {
   }
 
  private:
-  // ---- Running a smaller variant of the failing run (a candidate)
+  // ---- Running smaller variants of the failing run
 
   bool is_hang() const { return best_report_.oracle() == "hang"; }
 
@@ -200,16 +201,16 @@ class Shrinker {
     hooks_.progress(step_, best_, run_count_);
     SeedReport report = hooks_.run(limited);
     event_count_ += report.events();
-    // Drop the large fields of the report, which are no longer needed. This process keeps every
-    // report, and its memory is copied into a child process for each run.
+    // Drop the large fields of the report, which are no longer needed. All reports are kept, and
+    // they would slow down each later run, because this process is forked for every run.
     report.clear_record();
     report.clear_notes();
     report.clear_checkpoint();
     return &tried_.emplace(key, std::move(report)).first->second;
   }
 
-  // Runs the candidate, which is a smaller variant of the failing run. If it fails in the same way
-  // as the original run, makes it the smallest run found so far and returns true.
+  // Runs `candidate`, a smaller variant of the failing run. If it still fails in the same way, it
+  // becomes the new best_, and the function returns true.
   bool accept(const RunSpec& candidate) {
     RunSpec completed;
     const SeedReport* report = outcome(candidate, completed);
@@ -219,9 +220,8 @@ class Shrinker {
     return true;
   }
 
-  // Runs the candidate, which is a smaller variant of the failing run, with different seeds. Tries
-  // the candidate's own seed first, and then the seeds from 1 to `seeds`. Stops and returns true as
-  // soon as a run fails in the same way as the original run. Returns false if none does.
+  // Like accept(), but tries several seeds: first the candidate's own, and then the seeds from 1 to
+  // `seeds`. Returns true as soon as one of these runs fails in the same way as the original run.
   bool accept_with_any_seed(const RunSpec& candidate, uint64_t seeds) {
     if (accept(candidate)) return true;
     for (uint64_t other = 1; other <= seeds && !gave_up_; ++other) {
@@ -261,13 +261,11 @@ class Shrinker {
            faults.SerializeAsString() != calm_params().faults().SerializeAsString();
   }
 
-  // Looks for another random run that fails in the same way, but is much shorter and has fewer
-  // operations. Returns false if it finds none.
+  // Looks for a much shorter random run that fails in the same way. Returns false if it finds none.
   //
-  // If a bug shows in a long random run, it usually also shows in one of a few hundred short runs.
-  // Finding and shrinking a short run takes much less time than removing hundreds of operations
-  // from a long run, because removing an operation often changes everything that happens
-  // afterwards.
+  // A bug that shows in a long run usually also shows in one of a few hundred short runs. Finding
+  // such a run is much faster than removing hundreds of operations from the long one, because each
+  // removal can change everything that follows.
   bool find_smaller_run() {
     step_ = "smaller run";
     if (!is_random()) return false;
@@ -302,10 +300,10 @@ class Shrinker {
 
   // ---- Replacing random choices and conditions with what really happened
 
-  // Turns the run into a fixed script, using `record`, which says what really happened in it.
-  // Faults that waited for a condition get fixed start times, and the clients get a list of
-  // operations instead of choosing them at random. Each change is kept only if the run still fails
-  // in the same way.
+  // Turns the run into a fixed script, using the `record` of what happened in it:
+  // - Faults that waited for a condition get fixed start times.
+  // - Clients get a list of operations instead of choosing them at random.
+  // Each change is kept only if the run still fails in the same way.
   void make_data(const RunRecord& record) {
     step_ = "data";
     const auto begun_count = static_cast<size_t>(record.begun_ns_size());
@@ -335,9 +333,9 @@ class Shrinker {
     }
   }
 
-  // Tries to make the run fail without random network errors, such as lost messages. If the failure
-  // needs some of these errors, the function records the ones that occurred, and puts them into the
-  // run as a fixed list. Later steps can then remove them one by one.
+  // Tries to switch off random network errors, such as lost messages. If the failure needs some of
+  // them, the function replaces the random errors with a fixed list of those that occurred. Later
+  // steps can then remove them one by one.
   void silence_noise() {
     step_ = "noise";
     if (is_silent(best_.params.network())) return;
@@ -350,10 +348,10 @@ class Shrinker {
     });
   }
 
-  // Tries to give each link a delay that stays the same for a while (the parameter steady_ms),
-  // instead of a new random delay for each message. This helps later steps: they can remove an
-  // operation without changing the delays of all other messages. The new delays may make the
-  // failure disappear, so the function also tries other seeds.
+  // Tries to make each link keep its delay for a while (the parameter steady_ms), instead of
+  // choosing a new one for each message. Later steps can then remove an operation without changing
+  // the delays of all other messages. The new delays may make the failure disappear, so the
+  // function also tries other seeds.
   void steady_delays() {
     step_ = "steady delays";
     if (best_.params.steady_ms() > 0 || steady_tries_ == kSteadyTriesMax) return;
@@ -363,9 +361,9 @@ class Shrinker {
     accept_with_any_seed(steady, seeds_worth_trying());
   }
 
-  // Makes the run shorter at both ends, as far as it still fails in the same way. A binary search
-  // finds the earliest time at which the run can end. A second binary search removes as many faults
-  // and operations as possible from the beginning of the run.
+  // Cuts as much as possible off both ends of the run, while keeping the failure. One binary search
+  // finds the earliest time at which the run can end. A second one finds the latest time before
+  // which all faults and operations can be removed.
   void cut_ends() {
     step_ = "cut";
     int64_t too_early_ms = 0;
@@ -401,7 +399,7 @@ class Shrinker {
     for (const ClientOperation& operation : spec.operations) {
       if (!outside(operation.at_us() / 1000)) operations.push_back(operation);
     }
-    // Keep the old list if no operation is left in the new one. With an empty list, clients would
+    // If no operation is left, keep the old list, because an empty list would make the clients
     // choose their operations at random.
     if (!operations.empty()) spec.operations = std::move(operations);
     std::erase_if(spec.noise, [&](const NoiseEvent& noise) {
@@ -411,9 +409,8 @@ class Shrinker {
 
   // ---- Removing nodes
 
-  // If the fault waits for a condition on a certain node, such as "node 4 leads", replaces the
-  // node's number with its new number in the smaller cluster. Returns false if that node has been
-  // removed.
+  // Updates the node number in a fault's condition, such as "node 4 leads", after the nodes have
+  // been renumbered. Returns false if the condition names a node that has been removed.
   template <class Renumber>
   static bool renumber_condition(Fault& fault, Renumber renumber) {
     if (!fault.trigger().has_when()) return true;
@@ -553,9 +550,9 @@ class Shrinker {
     return false;
   }
 
-  // Makes the log files as small as possible, and lets nodes take snapshots very often. Some
-  // failures only happen when a snapshot has replaced a part of the log. With these settings, this
-  // happens after fewer operations.
+  // Tries the run with the smallest possible log files and very frequent snapshots. Some failures
+  // happen only after a snapshot has replaced a part of the log, and these settings reach that
+  // point with fewer operations.
   void small_log() {
     if (best_.operations.size() < kManyOperations) return;
     step_ = "small log";
@@ -600,8 +597,9 @@ class Shrinker {
     }
   }
 
-  // The request at `position` contains the log index `index`. This function removes as many earlier
-  // operations as possible, and lowers the index to match. Returns false if it could remove none.
+  // Removes as many operations as possible before the request at `position`. That request contains
+  // a log index, `index`, which is lowered by one for each removed command, so that it still points
+  // at the same entry. Returns false if no operation could be removed.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -744,16 +742,16 @@ class Shrinker {
   void calm_parameters() {
     step_ = "parameters";
     Params calm = calm_params_for(best_.params);
-    // Keep the parameters that the run's operations need. Each operation says which client executes
-    // it, and where in this client's pipeline, so `clients` and `pipeline` must not become smaller.
-    // `map` and `records` select the state machine that understands the operations.
+    // Keep the parameters that the listed operations depend on. The operations name their clients
+    // and pipeline positions, so `clients` and `pipeline` must not become smaller. They are also
+    // written for one state machine, which `map` and `records` select.
     const auto& workload = best_.params.workload();
     calm.mutable_workload()->set_clients(workload.clients());
     calm.mutable_workload()->set_pipeline(workload.pipeline());
     calm.mutable_workload()->set_map(workload.map());
     calm.mutable_workload()->set_records(workload.records());
-    // First, try to reset all other parameters at once to their defaults (see calm_params()). This
-    // may change the election timeout, so scale all times in the run by the same factor.
+    // First, try to reset all other parameters to their defaults in one go. If this changes the
+    // election timeout, for example halves it, all times in the run are changed by the same factor.
     RunSpec candidate = best_;
     const int64_t from = best_.params.raft().election_timeout_ms();
     const int64_t to = calm.raft().election_timeout_ms();
@@ -765,13 +763,13 @@ class Shrinker {
     candidate.params.set_groups(best_.params.groups());
     candidate.params.set_duration_ms(duration_ms);
     candidate.params.set_steady_ms(best_.params.steady_ms());
-    // A hanging run keeps its small event budget (kHangEvents). Otherwise all later runs would be
-    // slow.
+    // If the failure is a hang, keep the lowered limit on events (kHangEvents). With the default
+    // limit, every later run would take much longer to hang.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
     // If the failure disappears with the default parameters, it may come back with another seed.
-    // Look for such a seed only in the first two attempts, because later searches are unlikely to
-    // succeed.
+    // Stop looking for such a seed after two rounds have found none, because a third is unlikely to
+    // do better.
     if (accept_with_any_seed(candidate, calm_tries_ < 2 ? kOtherSeeds : 0)) return;
     ++calm_tries_;
     // Resetting all parameters at once made the failure disappear. Try one group at a time, such as
@@ -783,9 +781,9 @@ class Shrinker {
     }
   }
 
-  // Tries to reset one group of parameters, such as those of the network, to their default values,
-  // which are in `calm`. If the run then no longer fails, the function tries to reset the
-  // parameters of the group one at a time.
+  // Tries to reset one group of parameters, such as those of the network, to the default values in
+  // `calm`. If this makes the failure disappear, the function tries each parameter of the group on
+  // its own.
   void calm_group(const Params& calm, const FieldDescriptor& group) {
     const auto& reflection = *calm.GetReflection();
     const ProtoMessage& values = reflection.GetMessage(calm, &group);
@@ -828,9 +826,10 @@ class Shrinker {
     }
   }
 
-  // Tries to make the run end earlier. Before that, it tries one other simplification: the seed,
-  // instead of a list in the scenario file, decides which nodes are repaired and reconnected at the
-  // end of the run.
+  // Tries two simplifications:
+  // - Let the seed choose the nodes that are repaired at the end, so that the scenario file need
+  //   not list them.
+  // - Make the run end earlier.
   void shorter() {
     step_ = "healed nodes";
     accept_change([](RunSpec& spec) { spec.healed = draw_healed(spec.seed, spec.params); });
@@ -907,8 +906,9 @@ class Shrinker {
     return !gave_up_;
   }
 
-  // Repeats the shrunken run with the original limit of `budget` events, to see whether it really
-  // hangs. Returns a warning if the run ends, or if no time is left for this check.
+  // Checks that the shrunken run really hangs, by repeating it with the original limit of `budget`
+  // events. Returns a warning if it does not hang, or if no time is left for this check. Otherwise
+  // returns an empty string.
   std::string confirm_hang(int64_t budget) {
     step_ = "budget";
     if (accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(budget); })) return {};

@@ -45,8 +45,8 @@ struct ShrinkHooks {
       [](std::string_view, const RunSpec&, uint64_t) {};
 };
 
-// Says what would happen to the shrunken run without one of its faults, or without one random
-// disturbance such as a lost message. This tells the user why shrinking has kept it.
+// Says how the shrunken run ends if one of its faults or network errors is removed. This shows the
+// user why shrinking has kept that fault or error.
 struct Without {
   std::string what;     // what is removed, such as "fault 2: crash n1 for 300 ms"
   std::string outcome;  // "passes", "not tried", or how the run fails instead
@@ -58,8 +58,8 @@ struct ShrinkResult {
   SeedReport before;  // how the original run ended
   SeedReport after;   // how the shrunken run ended
   RunSpec spec;       // the shrunken run
-  // True if the run cannot be made smaller: without any one of its remaining faults, operations or
-  // disturbed messages, the failure disappears. False if the time ran out before this was certain.
+  // True if every remaining fault, operation and network error is needed: removing any one of them
+  // makes the failure disappear. False if the time ran out before this was certain.
   bool minimal = false;
   // A warning for the user if the shrunken run may not show a real failure. Usually empty.
   std::string warning;
@@ -67,8 +67,9 @@ struct ShrinkResult {
   uint64_t run_count = 0;        // the number of runs that shrinking took
 };
 
-// Shrinks the failing run `spec`. The result breaks the same rule as `spec`. If `expected` is not
-// empty, `spec` must fail with this fingerprint(), or the function returns an error.
+// Shrinks the failing run `spec` to a smaller run that breaks the same rule. `expected` is the
+// fingerprint() of the failure that the caller expects, or empty to accept any failure. If `spec`
+// fails differently, the function returns an error.
 ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const ShrinkHooks& hooks);
 
 // Returns the shrunken run as the text of a scenario file, ready to be added to scenarios/. The
@@ -77,9 +78,9 @@ ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const Shri
 std::string story_text(const ShrinkResult& result, const std::string& name,
                        const std::string& origin);
 
-// Returns a text that identifies the way in which a run has failed, such as "election safety: two
-// leaders in one term". It names the oracle and the broken rule. Two runs fail in the same way if
-// their texts are equal. For a run without a violation, returns the verdict, such as "ok".
+// Returns a text that says how a run has failed, such as "election safety: two leaders in one
+// term". It names the check that failed and the rule that was broken. Two runs fail in the same way
+// if their texts are equal. For a run without a violation, the text is the verdict, such as "ok".
 std::string fingerprint(const SeedReport& report);
 
 }  // namespace tally::sim

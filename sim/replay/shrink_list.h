@@ -21,13 +21,13 @@ std::vector<Item> thinned(const std::vector<Item>& items, size_t step) {
 // it continues down to single items.
 enum class Thoroughness : bool { kCoarse, kOneMinimal };
 
-// Removes as many items from the list as possible. `serves` is called with a shorter list, and
-// returns true if that list is still good enough, for example because the run still fails. Returns
-// true if any item was removed. With kOneMinimal and a deterministic `serves`, every remaining item
-// is needed.
+// Removes as many items from the list as possible, and returns true if it removed any. The function
+// calls `serves` with shorter lists to ask whether they are still good enough, for example whether
+// the run still fails. With kOneMinimal, no single item can be removed from the result, provided
+// that `serves` is deterministic.
 //
-// Late items are tried first, because the items are usually events in the order of time, and late
-// events have fewer consequences.
+// The last items are tried first, because items are usually events, and late events have fewer
+// consequences.
 // REQUIRES: `serves` would return true for the original list. This is not checked.
 template <class Item, class Serves>
 bool reduce_list(std::vector<Item>& items, Serves serves,
@@ -38,8 +38,8 @@ bool reduce_list(std::vector<Item>& items, Serves serves,
     return true;
   }
   bool reduced = false;
-  // First try to keep only every 64th item, then every 32nd, and so on. This quickly shortens the
-  // list if any few items will do, which is common. For example, a failure may need some
+  // First try to keep only every 64th item, then every 32nd, and so on. This is a shortcut for the
+  // common case that it does not matter which items remain. For example, a failure may need a few
   // increments, but no particular ones.
   for (size_t step = 64; step >= 2; step /= 2) {
     if (items.size() < 2 * step) continue;

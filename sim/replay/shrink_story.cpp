@@ -78,9 +78,9 @@ std::string capitalized(std::string text) {
   return text;
 }
 
-// Chooses the operations to describe in the comment at the top of the scenario file: the first
-// kToldMax, and all that the violation's `message` mentions. Returns their positions in
-// `spec.operations`.
+// Returns the positions in `spec.operations` of the operations that the comment at the top of the
+// scenario file describes. These are the first kToldMax operations, and any others that the
+// violation's `message` mentions.
 std::vector<size_t> told_operations(const RunSpec& spec, const std::string& message) {
   std::vector<size_t> told;
   for (size_t i = 0; i < spec.operations.size(); ++i) {
@@ -90,8 +90,8 @@ std::vector<size_t> told_operations(const RunSpec& spec, const std::string& mess
   return told;
 }
 
-// Describes the faults, operations and noise (such as lost messages) of the run in words, in the
-// order of time. `message` is the message of the violation.
+// Describes the run in words: its faults, operations and network errors, in the order in which they
+// happen. `message` describes the violation. The operations that it mentions are always included.
 std::string course_text(const RunSpec& spec, const std::string& message) {
   // Pairs of a time in microseconds and a description of what happens at this time.
   std::vector<std::pair<int64_t, std::string>> steps;

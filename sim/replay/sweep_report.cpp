@@ -55,9 +55,9 @@ FailedRun failure_from(const dom::element& line) {
   return run;
 }
 
-// Adds a sweep's summary, the last line of its output, to `record`. Returns an error message if
-// `record` already has one of these seeds with the same flags, because that run would be counted
-// twice.
+// Adds the summary of a sweep, which is the last line of its output, to `record`. Returns an error
+// message if an earlier sweep ran any of the same seeds with the same flags, because those runs
+// would be counted twice.
 std::string add_summary(const dom::element& line, SweepRecord& record) {
   SweepRecord::Part part;
   dom::element swept;
@@ -211,8 +211,8 @@ class SweepPage {
     append("</p></section>\n");
   }
 
-  // Adds a table that shows for each pair of fault kinds in how many runs both have acted at the
-  // same time.
+  // Adds a table with one cell for each pair of fault kinds. The cell shows the number of runs in
+  // which both were active at the same time.
   void add_coincidences() {
     if (record_.coincided.empty()) return;
     std::vector<std::string> kinds;

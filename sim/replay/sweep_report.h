@@ -1,6 +1,6 @@
-// Draws a web page about a sweep, which is the simulation of many random runs: how many runs have
-// failed and in which ways, which faults have acted at the same time, and what has happened how
-// often.
+// Draws a web page about a sweep, which is a series of many random runs. The page shows how many
+// runs failed and in which ways, which faults were active at the same time, and how often each kind
+// of event occurred.
 #pragma once
 
 #include <cstdint>
@@ -15,9 +15,9 @@ namespace tally::sim {
 struct FailedRun {
   uint64_t seed = 0;
   uint64_t event_count = 0;
-  // The way in which the run has failed: the check and the broken rule, such as "election safety:
-  // two leaders in one term". For a run without a violation, this is the verdict. Runs of the same
-  // kind are assumed to have failed for the same reason.
+  // How the run has failed, such as "election safety: two leaders in one term". For a run without a
+  // violation, this is the verdict, such as "undecided". Runs with the same `kind` are assumed to
+  // have failed for the same reason.
   std::string kind;
   std::string message;  // what has happened
   // The commands that repeat and draw the run.

@@ -26,9 +26,9 @@ bool Directories::is_new(const TallyHost& host) const {
   return host.has_node() && !host.node().raft().has_joined() && nodes_[host.number()].waits;
 }
 
-// Returns true if `node` accepts messages from `peer`. A node remembers the id of each original
-// member's data directory when they first meet. If the peer later appears with another id, it has
-// lost its data. It is then refused until the group adds it again as a new member.
+// Returns true if `node` accepts messages from `peer`. It refuses a peer that has lost its data,
+// until the group adds this peer as a new member. To notice such a loss, `node` remembers the id of
+// each original member's data directory from their first meeting.
 bool Directories::accepts(Node& node, const Node& peer, const TallyHost& peer_host) {
   uint64_t& known = node.known[peer_host.number()];
   const uint64_t found = peer_host.directory_id();
@@ -48,12 +48,11 @@ bool Directories::is_listed(const TallyHost& host, const TallyHost& peer) const 
 bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to) {
   Node& sender = nodes_[from.number()];
   Node& receiver = nodes_[to.number()];
-  // If the message was sent before the receiver's host got its current disk, it was meant for the
-  // previous node on this host. All connections of that node have ended, so the message does not
-  // arrive.
+  // The receiver's disk was replaced while the message was in flight. Drop the message, because it
+  // was meant for the old node on that host, whose connections are all closed.
   if (sent_at < receiver.disk_since) return false;
-  // While the message was in flight, its sender lost its disk and was replaced by a new node.
-  // Deliver the old node's message only if the receiver has not heard of the new node yet.
+  // The sender's disk was replaced while the message was in flight, so the message comes from the
+  // old node on that host. Deliver it only if the receiver does not know of the new node yet.
   if (sent_at < sender.disk_since) {
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());

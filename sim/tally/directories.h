@@ -28,21 +28,18 @@ class Directories {
   // Returns true if a message that `from` has sent at `sent_at` reaches the node on `to`. Returns
   // false if one of the two nodes refuses the other.
   bool are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
-  // Returns true if the node on `host` may accept answers from `peer`. Returns false if `peer` has
-  // lost its data and restarted as a new node with the same id, while `host` still lists the old
-  // node as a member. The new node lacks the old node's votes and log entries, so it must not
-  // answer in the old node's place (see core/raft/replaced.h).
+  // Returns true if the node on `host` may accept answers from `peer`. It must not if `peer` has
+  // lost its data and `host` still lists the old node as a member. The peer no longer has the old
+  // node's votes and log entries, so it cannot answer for that node (see core/raft/replaced.h).
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
-  // Updates this class's copy of the node's list of members. Once that list is committed, also
-  // remembers the id of each member's data directory. Call this each time that the node on `host`
-  // has run.
+  // Call this each time that the node on `host` has run. Copies the node's current list of members.
+  // If the list is committed, also remembers the id of each member's data directory.
   void after_step(const TallyHost& host);
   // Call this when the host has got a new, empty disk. The other nodes then treat its node as a
   // stranger, and refuse it until it has been added to the group.
   void on_new_disk(const TallyHost& host, VirtualTime at);
-  // Returns the id that the host's node remembers for the data directory of `peer`, or 0 if the
-  // node has never met this peer. Each new data directory gets a random id, so other nodes notice
-  // if a node has lost its data.
+  // Returns the id of the data directory of `peer`, as the host's node remembers it. Returns 0 if
+  // the two nodes have never met. If the peer later shows a different id, it has lost its data.
   uint64_t known(const TallyHost& host, NodeId peer) const;
   // Returns true if the host's node has never joined the group and is waiting to be added. A real
   // node reports this to the administrator in its status.
@@ -51,20 +48,21 @@ class Directories {
  private:
   // The node on one host, and what it remembers about the other nodes.
   struct Node {
-    // When the host got its current disk. Messages that were sent earlier were meant for, or came
-    // from, the previous node on this host.
+    // When the host got its current disk. Before this time, a different node with the same id ran
+    // on the host.
     VirtualTime disk_since = VirtualTime::min();
     // True if this node did not belong to the group when the run began.
     bool was_added = false;
-    // True if this node did not belong to the group at the start, and is still waiting to become a
-    // voter. The wait ends when the node sees a committed list of members in which it is a voter.
+    // True while this node is waiting to join the group as a voter. The wait ends when the node
+    // sees a committed list of members that gives it a vote. Always false for the group's original
+    // members.
     bool waits = false;
-    // The id of each other node's data directory, as this node remembers it. 0 for a node that this
-    // node has never met. The index is the number of the other node's host.
+    // For each other host: the id of its data directory, as this node remembers it. 0 if the two
+    // nodes have never met.
     std::vector<uint64_t> known;
-    // This node's own list of members, and the lists that other nodes have reported to it. A real
-    // node forgets the reported lists when it restarts, but soon receives them again. So the
-    // simulator simply keeps them across restarts.
+    // This node's own list of members, and the lists that other nodes have reported to it. For
+    // simplicity, the reported lists survive a restart. A real node forgets them, but soon receives
+    // them again.
     MemberLists lists;
     // The log index of the newest committed list of members that this node has seen.
     LogIndex committed_index;

@@ -25,9 +25,8 @@ constexpr uint64_t kClusterId = 1;
 // The packets that a process will send at the end of its step, one for each receiver.
 using Outbox = std::map<NodeId, SystemMessage>;
 
-// Returns the number in the name of the counter that the request uses, such as 7 for "c7". This
-// number selects the group. The counter "liveness" has no digits, so it gives 0 and belongs to the
-// first group.
+// Returns the number in the name of the request's counter, such as 7 for "c7". This number decides
+// which group handles the request. A name without digits, such as "liveness", gives 0.
 uint64_t counter_number(const SystemRequest& request) {
   std::string_view bytes = request.bytes;
   Increment increment;
@@ -72,7 +71,8 @@ class GroupNode final : public SystemNode, private Clock, private Network {
   bool is_running() const { return node_.running(); }
   Time deadline() const { return deadline_; }
 
-  // `bytes` contains the frames of all groups. This node takes only those of its own group.
+  // `bytes` contains encoded messages for all groups. This node takes only the messages for its own
+  // group.
   void receive(NodeId /*from*/, std::string_view bytes) override {
     while (!bytes.empty()) {
       const uint64_t group = peek_group_id(bytes);
@@ -87,10 +87,9 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     }
   }
 
-  // Passes a client's request to the node. Each increment needs an idempotency key, which the nodes
-  // remember in order to detect duplicates. A lifetime of 1 ms is enough, and keeps the snapshots
-  // small: these increments are never forwarded between nodes, so the network cannot duplicate
-  // them.
+  // Passes a client's request to the node. The node requires an idempotency key for each increment,
+  // to detect duplicates. These increments are never duplicated, because nodes do not forward them.
+  // So the key gets a lifetime of only 1 ms, which keeps the snapshots small.
   void request(SystemRequest request) override {
     ClientRequest message{
         .request_id = request.number, .forward = request.is_read, .operation = {}};
@@ -106,8 +105,8 @@ class GroupNode final : public SystemNode, private Clock, private Network {
 
   void wake() override {
     node_.wake();
-    // Write this group's events to the trace. Skip group 1: the simulator already traces it,
-    // because Process::status() returns the status of that group.
+    // Write this group's events to the trace. Group 1 is skipped, because the simulator already
+    // derives its events from Process::status().
     if (!env_.is_traced() || group_ == 1) return;
     for (const Note& note : node_.last_notes()) {
       env_.trace(fmt::format("g{}: {}", group_, note_text(note)));
@@ -169,8 +168,7 @@ class GroupNode final : public SystemNode, private Clock, private Network {
 class Process final : public SystemNode {
  public:
   // Creates a process that runs one node for each group. `oracles` has one element for each group.
-  // `start_count` must be different after each restart, because this is how the oracles notice
-  // restarts.
+  // `start_count` must change with each restart, so that the oracles notice the restart.
   Process(NodeEnv& env, std::deque<GeneralOracles>& oracles, uint64_t start_count)
       : env_(env),
         oracles_(oracles),
@@ -204,7 +202,8 @@ class Process final : public SystemNode {
   }
 
  private:
-  // Checks all groups, and sends their messages. Like tallyd, the process ends if any group fails.
+  // Lets the oracles check the node of each group, and then sends the nodes' messages. If one of
+  // the nodes has stopped, the whole process ends, as it does in tallyd.
   void end_step() {
     Time deadline = kNever;
     for (size_t i = 0; i < nodes_.size(); ++i) {

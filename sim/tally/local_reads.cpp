@@ -14,19 +14,20 @@
 namespace tally::sim {
 namespace {
 
-// The address of the local client, which reads at the node on its own host. All hosts use the same
-// address, because these messages never leave the host. No other client has this address.
+// The address of a client that runs in the same process as its node. All these clients can share
+// one address, because their messages never leave their host. No client on the network has this
+// address.
 constexpr Endpoint kLocalClient = kFirstClient + 1'000'000;
 
-// The random choices about a read: how long the client waits before it, what the client asks for,
-// and how it reads. Each choice has its own number, so that the choices are independent of each
-// other.
+// The random choices that a client makes for each read: how long it waits first (kPause), what it
+// asks for (kQuery), and how it reads (kManner). Each choice gets its own random number.
 enum Aspect : uint64_t { kPause = 1, kQuery, kManner };
 
-// Returns the highest client number that a client on the network can have in the recorded history.
-// Each such client uses kLanesPerClient numbers (lanes), one for each operation that it can have in
-// flight. The "+ 1" is for the extra client that tests the nodes at the end of the run. All higher
-// numbers belong to the local clients, one for each host.
+// Returns the highest client number that the recorded history reserves for clients on the network.
+// The local clients get the numbers after it, one for each host.
+//
+// Each client on the network has kLanesPerClient numbers. The "+ 1" is for the extra client that
+// tests the nodes at the end of the run.
 uint64_t last_ordinary_lane(const Params::Workload& workload) {
   return static_cast<uint64_t>(workload.clients() + 1) * kLanesPerClient;
 }
@@ -132,9 +133,9 @@ void LocalReads::after_step(const TallyHost& host) {
   end(reader, state.applied_index(), std::move(reply));
 }
 
-// Checks that the answer to a read is recent enough (see the rules at the top of local_reads.h).
-// The node claims that the answer includes all log entries up to `index`, and that it is at most
-// `age` old.
+// Checks that the answer to a read is recent enough (see the rules in local_reads.h). `index` is
+// the last log entry that the answer includes. `age` is how old the node says that the answer may
+// be.
 void LocalReads::check(const Reader& reader, LogIndex index, Duration age) {
   const std::string who = fmt::format("n{} answers a read from the state after entry {}",
                                       reader.id.lane - readers_.front().id.lane + 1, index.value());
@@ -157,8 +158,8 @@ void LocalReads::check(const Reader& reader, LogIndex index, Duration age) {
   }
 }
 
-// Returns the index up to which the log was certainly committed `age` ago. A node has measured
-// `age` with its own clock, which may be slow, so the function looks a little further back.
+// Returns the commit index as it was `age` ago. The function looks slightly further back, because a
+// node has measured `age` with a clock that may be slow.
 LogIndex LocalReads::committed_before(Duration age) const {
   if (age == kAgeUnknown) return LogIndex(0);
   // If the clock of the node is slow, more time has passed than the node has measured.

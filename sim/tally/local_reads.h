@@ -27,9 +27,9 @@ namespace tally::sim {
 class TallyHost;
 class Oracles;
 
-// Each host has a local client, which reads from the node in its own process. `lane` is a client
-// number in the recorded history. If it belongs to such a local client, this function returns the
-// id of that client's node. Otherwise, it returns nullopt.
+// Looks up a client number (`lane`) from the recorded history. If this client runs in the same
+// process as a node, returns the id of that node. Returns nullopt for a client that uses the
+// network.
 std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params);
 
 class LocalReads {
@@ -45,12 +45,12 @@ class LocalReads {
   // Begins the next read on this host, and schedules the one after it. Returns the request that the
   // host's node has to answer, or nullopt after stop().
   std::optional<Envelope> begin(uint32_t host);
-  // Call this for each message that the node on this host sends. If the message is an answer to the
-  // host's local client, handles it and returns true. The caller must then not pass it to the
-  // network. Returns false for all other messages.
+  // Call this for each message that the node on this host sends. Returns true if the message is an
+  // answer to the host's local client. The function has then handled the message, and the caller
+  // must not pass it to the network.
   bool take_answer(uint32_t host, const Envelope& envelope);
-  // Call this each time that the node on this host has run. If the local client is waiting for the
-  // node to apply a log entry, and the node has now applied it, completes the client's read.
+  // Completes the read of the host's local client, if the node has now applied the log entry for
+  // which the client was waiting. Call this each time that the node has run.
   void after_step(const TallyHost& host);
 
   // Call this after the run. Passes all answered linearizable reads to the workload, which checks
@@ -60,23 +60,22 @@ class LocalReads {
  private:
   // How a client reads.
   enum class Manner : uint8_t {
-    // The client asks the node only for a read index: the log index up to which the node must apply
-    // its log before it can answer. When the node has done so, the client looks into the node's
-    // state machine. The Redis front end reads like this.
+    // The client asks the node for a read index. It then waits until the node has applied its log
+    // up to this index, and reads the state machine directly. The Redis front end reads in this
+    // way.
     kReadIndex,
     // The client sends a query, and accepts only an answer that is up to date.
     kQuery,
-    // The client demands an answer that includes a certain log entry, by sending a token that names
-    // this entry (see Token in core/wire/message.h). It sends the newest token that any local
-    // client has received.
+    // The client sends a token, which names a log entry that the answer must include (see Token in
+    // core/wire/message.h). It uses the newest token that any local client has received.
     kToken,
     // The client accepts an answer even if no leader has confirmed that it is up to date.
     kStale,
     kCount,
   };
   struct Reader {
-    // The id of this client's newest read. `id.sequence` is also used as the request id of that
-    // read.
+    // The id of this client's newest read. The request for this read uses `id.sequence` as its
+    // request id.
     OperationId id;
     ClientOperation read;
     Manner manner = Manner::kQuery;
@@ -86,17 +85,15 @@ class LocalReads {
     // How many log entries were committed when the read began. An answer that claims to be up to
     // date must include all of them.
     LogIndex committed;
-    // Used only if the client reads with a token (kToken): the log entry that the answer must take
-    // into account.
+    // For a read of the kind kToken: the log entry that the answer must include.
     Token token;
-    // Used only if the client asks the node for a read index (kReadIndex): the index with which the
-    // node has answered, or nullopt if it has not answered yet. The client reads as soon as the
-    // node has applied its log up to this index.
+    // For a read of the kind kReadIndex: the read index that the node has returned, or nullopt if
+    // it has not answered yet. The client reads as soon as the node has applied this entry.
     std::optional<LogIndex> index;
   };
-  // Records that the log was committed up to `index` at the time `at`. If a node says that its
-  // answer is 50 ms old, these records show which entries were committed 50 ms ago. The answer must
-  // include them.
+  // Records that the log was committed up to `index` at the time `at`. These records are used to
+  // check the age of answers. For example, an answer that claims to be at most 50 ms old must
+  // include everything that was committed 50 ms ago.
   struct CommittedAt {
     VirtualTime at;
     LogIndex index;
@@ -122,8 +119,8 @@ class LocalReads {
   Oracles& oracles_;
   // The local client of each host. The index is the number of the host.
   std::vector<Reader> readers_;
-  // The newest log entry that any local client has seen in an answer. A read of the kind kToken
-  // sends this token to demand an answer that is at least as new.
+  // Identifies the newest log entry that an answer to any local client has included. A client can
+  // send this token with a read (kToken), to demand an answer that is at least as new.
   Token newest_token_;
   // The history of the commit index, oldest first, with one element for each time that it grew.
   std::vector<CommittedAt> committed_;

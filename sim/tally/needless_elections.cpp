@@ -61,9 +61,9 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
     if (!vote->granted) node.told_term = std::max(node.told_term, vote->term);
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
-    // A node that still hears from its leader ignores vote requests, and does not adopt their
-    // terms. The exception is a request which shows that the leader has given up its role: one from
-    // the leader itself, or from a node that a leader has asked to take over.
+    // A node that still hears from its leader ignores the term of a vote request, unless the leader
+    // has given up its role. The leader has done so if the request comes from the leader itself, or
+    // from a node that was asked to take over.
     const bool counts = from == node.leader || from == node.arrived_from ||
                         asked_for_.contains({from, request->term});
     if (counts && !request->pre_vote) node.told_term = std::max(node.told_term, request->term);
@@ -79,8 +79,8 @@ void NeedlessElections::on_answer(Watched& leader, NodeId from, Term term, Time 
   if (term != leader.leads_term || leader.answered.empty()) return;
   Time& answered = leader.answered[from.value() - 1];
   answered = std::max(answered, sent_at);
-  // Record whether the follower's disk is full. Answers can arrive out of order, so do this only if
-  // this answer belongs to the newest message that the follower has answered.
+  // Record whether the follower's disk is full. Answers can arrive out of order, so ignore this
+  // answer if the follower has already answered a newer message.
   const uint32_t bit = uint32_t{1} << (from.value() - 1);
   if (sent_at == answered) leader.full = full ? leader.full | bit : leader.full & ~bit;
   leader.has_damaged_follower |= repair != 0;
@@ -117,9 +117,8 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
   }
 }
 
-// Called when the host's node has learned that the process of the node `gone` has ended. If that
-// node was its leader, the host's node may vote for other nodes at once, although it has heard from
-// the leader lately.
+// Called when the host's node learns that the process of the node `gone` has ended. If `gone` was
+// the leader, the host's node may now vote for a new one without waiting for the election timeout.
 void NeedlessElections::on_gone(const TallyHost& host, NodeId gone) {
   Watched& node = nodes_[host.number()];
   if (node.leader == gone) node.heard_at = Time::min();
@@ -150,8 +149,8 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   watch_disk(host, node);
   if (raft.is_leader()) {
     if (has_noted(host, {NoteKind::members_change_begun, NoteKind::members_changed})) {
-      // The members have changed in this step. Skip the checks once, because they would use the new
-      // members to judge decisions that the leader made with the old ones.
+      // The members have changed in this step, so skip the checks once. The leader has made its
+      // decisions with the old members, but the checks would use the new ones.
       meet_members(host, node);
     } else {
       check_leads_on(host, node, oracles);
@@ -183,19 +182,19 @@ void NeedlessElections::check_votes(const TallyHost& host, const Watched& node,
   }
 }
 
-// Called when the node has granted a vote or pre-vote to a candidate. Reports a violation if the
-// node has recently heard from another leader. `node` contains what this class knew about the node
-// before it granted the vote. `kind` is "vote" or "pre-vote".
+// Checks a vote or pre-vote that the node has just granted. The vote is a violation if the node has
+// recently heard from a leader other than the candidate. `node` describes the node before the vote.
+// `kind` is "vote" or "pre-vote".
 void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, Candidacy candidacy,
                                    std::string_view kind, Oracles& oracles) const {
-  // A node that learns of a newer term stops following its old leader, and is then free to vote.
-  // This may have happened just now, through another message in the same step.
+  // If a message in this step has shown the node a newer term, it no longer has a leader and is
+  // free to vote.
   if (node.told_term > node.hard_state.term) return;
   const bool led = node.leads_term != Term(0);
   const bool followed = node.leader != kNoNode && node.leader != candidacy.first &&
                         node.leader_term == node.hard_state.term;
-  // heard_at can be Time::min(), and the difference between the clock and Time::min() would
-  // overflow. So subtract the timeout from the clock, and compare the result with heard_at.
+  // Do not compute `host.clock() - node.heard_at` here. It would overflow if heard_at is
+  // Time::min().
   const bool is_silent = node.heard_at <= host.clock() - timeout_;
   const bool gave_up =
       led && has_noted(host, {NoteKind::stepped_down_full_disk, NoteKind::stepped_down_removed});
@@ -209,17 +208,18 @@ void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, C
                                                 in_ms(host.clock() - node.heard_at))));
 }
 
-// Returns true if the leader is still in contact with a quorum: enough nodes have answered a
-// message that the leader sent within the shortest election timeout.
+// Returns true if the leader is still in contact with a quorum, which means that a quorum has
+// answered recent messages. A message is recent if it was sent less than one minimum election
+// timeout ago.
 bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node) const {
   const Time since = host.clock() - timeout_;
   return host.node().raft().members().quorum_value<bool>(
       [&](NodeId id) { return id == host.id() || node.answered[id.value() - 1] > since; });
 }
 
-// Gives each new member a full timeout for its first answer to the leader, by pretending that it
-// has answered just now. Called when the members change, and when a node becomes leader. To a new
-// leader, all members are new.
+// Treats each new member as if it had just answered the leader, so that it has a full timeout for
+// its first real answer. Called when the members change. Also called when a node becomes leader,
+// and then all members are new.
 void NeedlessElections::meet_members(const TallyHost& host, Watched& node) {
   uint32_t members = 0;
   for (const Member& member : host.node().raft().members().all()) {
@@ -232,8 +232,9 @@ void NeedlessElections::meet_members(const TallyHost& host, Watched& node) {
   node.members = members;
 }
 
-// Records when the node asked its storage to make data durable, and removes the requests that have
-// become durable. The remaining requests show how long the disk has been busy.
+// Updates the list of the node's unfinished writes: adds a new write with its start time, and
+// removes the writes that have become durable. The oldest write in the list shows how long the disk
+// has been busy.
 void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
   const uint64_t number = host.node().last_output().persist_number;
   if (number > node.persist_number) {
@@ -246,9 +247,9 @@ void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
   }
 }
 
-// Reports a violation if a leader has stepped down for no good reason: it has seen no newer term, a
-// quorum was still answering it, and its disk was healthy. `node` describes the leader as it was
-// before it stepped down.
+// Called when a leader has stepped down without seeing a newer term. Reports a violation unless it
+// had a good reason: no quorum was answering it, its disk was slow or full, or it was removed from
+// the group. `node` describes the leader before it stepped down.
 void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
                                         Oracles& oracles) const {
   if (node.has_damaged_follower || !is_answered(host, node)) return;
@@ -263,8 +264,9 @@ void NeedlessElections::check_step_down(const TallyHost& host, const Watched& no
                   name_of(host), node.leads_term.value(), in_ms(timeout_)));
 }
 
-// Reports a violation if the leader has just accepted writes, although it knew that too many disks
-// were full for a quorum to store them.
+// Checks that a leader accepts writes only if a quorum has room for them, as far as the leader
+// knows. Reports a violation if it has just accepted a write although too many followers had
+// reported full disks.
 void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
                                    Oracles& oracles) const {
   if (host.node().last_output().accepted.empty()) return;
@@ -278,9 +280,8 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
                               name_of(host), node.leads_term.value(), full_count, nodes_.size()));
 }
 
-// Checks that a leader steps down when it can no longer do its work. Called after each step in
-// which the node has remained the leader. Reports a violation if no quorum has answered the leader
-// for too long, or if its disk hangs.
+// Checks that a leader steps down when it can no longer do its work. Reports a violation if the
+// node still leads although a quorum has not answered it for too long, or although its disk hangs.
 void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
                                        Oracles& oracles) const {
   if (!node.has_damaged_follower && !is_answered(host, node)) {

@@ -73,50 +73,47 @@ class NeedlessElections {
     HardState hard_state;
     // The term in which the node was the leader when it last ran, or 0 if it was not a leader.
     Term leads_term;
-    // The leader from which the node last heard, that leader's term, and when the node handled the
-    // message, on its own clock. The node must not help to elect another leader until the minimum
-    // election timeout has passed since then.
+    // The last leader that the node has heard from, that leader's term, and when the node heard
+    // from it (on the node's clock). For one minimum election timeout after that, the node must not
+    // vote for another candidate.
     NodeId leader;
     Term leader_term;
     Time heard_at = Time::min();
-    // The newest message from a leader that the node has not handled yet: its sender and its term.
-    // kNoNode and 0 if there is no such message. The node handles all waiting messages when it runs
-    // next.
+    // The sender and the term of the newest leader's message that has arrived since the node last
+    // ran. The node has not handled this message yet. kNoNode and 0 if no such message has arrived.
     NodeId arrived_from;
     Term arrived_term;
-    // True if the leader `arrived_from` is known to be down: after its newest message arrived, the
-    // node was told that the leader's process had ended.
+    // True if a message from the leader `arrived_from` is waiting, but the node has since been told
+    // that this leader's process has ended.
     bool is_arrived_gone = false;
-    // The highest term that the node has received in a message since it last ran. A node that
-    // learns of a newer term no longer has a leader, so its next vote is not a violation. The terms
-    // in most vote requests are not included, because a node ignores these requests while it hears
-    // from its leader (see on_receive()).
+    // The highest term that messages have shown the node since it last ran. A node that learns of a
+    // newer term has no leader any more, and is free to vote. Most vote requests do not raise this
+    // value, because a node that has a leader ignores them (see on_receive()).
     Term told_term;
-    // For each follower, when this leader sent the newest message that the follower has answered,
-    // by the leader's clock. A leader must step down if no quorum has answered a recent message.
-    // Used only while the node leads.
+    // For each follower: the send time of the newest message that it has answered, on the leader's
+    // clock. The leader must step down if too few of these times are recent. Used only while the
+    // node leads.
     std::vector<Time> answered;
-    // A bit set of the followers that have told this leader, in their newest answers, that their
-    // disks are full. Bit 0 stands for node 1. Used only while the node leads.
+    // The followers whose newest answer said that their disk is full, as a bit set in which bit 0
+    // stands for node 1. Used only while the node leads.
     uint32_t full = 0;
-    // Used only while the node leads: the members of its group, with the bit 1 << N for the node
-    // with id N. meet_members() compares the current members with this set to find the new ones.
+    // The members that this leader had when meet_members() last ran, so that it can tell which
+    // members are new. The node with id N has the bit 1 << N. Used only while the node leads.
     uint32_t members = 0;
-    // The followers that this leader knew to have full disks before its last step, as a bit set
-    // like `full`. A leader decides at the beginning of a step whether it accepts writes, so it
-    // must be judged by what it knew then.
+    // The value that `full` had after the leader's previous step. A leader decides at the beginning
+    // of a step whether it accepts writes, so the check must use what it knew about full disks at
+    // that time.
     uint32_t full_before = 0;
-    // True if a follower has reported a damaged log since this node became leader. This class then
-    // stops checking whether a quorum answers the leader. The check would be unreliable: the
-    // follower is not part of any quorum during its repair, and this class cannot tell when the
-    // repair ends.
+    // True if a follower has reported a damaged log since this node became leader. Such a follower
+    // does not count towards a quorum until it is repaired, and this class cannot tell when that
+    // is. So it no longer checks whether a quorum answers this leader.
     bool has_damaged_follower = false;
-    // The node's writes that are not durable yet, oldest first. Each pair holds the number of the
-    // write and the time at which the node requested it, on its own clock. A leader must step down
-    // if its oldest write takes too long.
+    // The node's writes that are not durable yet, oldest first. Each has its number, and its start
+    // time on the node's clock. They are used to check that a leader steps down if a write takes
+    // too long.
     std::deque<std::pair<uint64_t, Time>> persisting;
-    // The number of the newest write that was ever added to `persisting`. Only writes with higher
-    // numbers are added, so that none is added twice.
+    // The number of the last write that was added to `persisting`. It prevents a write from being
+    // added twice.
     uint64_t persist_number = 0;
   };
 
@@ -135,11 +132,12 @@ class NeedlessElections {
   Duration timeout_;
   // What this class remembers about each node. The index is the host's number.
   std::vector<Watched> nodes_;
-  // For each candidate and term: which nodes have granted it a pre-vote. A candidate needs the
-  // pre-votes of a quorum before it may begin an election. The node with id N has the bit 1 << N.
+  // For each candidate and term: the nodes that have granted a pre-vote, with the bit 1 << N for
+  // the node with id N. The candidate may begin an election only if these nodes and the candidate
+  // form a quorum.
   std::map<Candidacy, uint32_t> pre_votes_;
-  // The candidates that a leader has asked to take over, with the terms of their elections. They
-  // need no pre-votes, and nodes may vote for them although they still hear from the leader.
+  // The candidates that a leader has asked to take over, each with the term of its election. Such a
+  // candidate needs no pre-votes, and even nodes that still hear from the leader may vote for it.
   std::set<Candidacy> asked_for_;
 };
 

@@ -34,9 +34,8 @@ class SessionOracle {
   // reported to `oracles`.
   void after_apply(const TallyHost& host, Oracles& oracles);
 
-  // Returns true if this session was certainly still open when the log entry `index` had been
-  // applied. Returns false if the session may have expired, or if this class has not read the log
-  // up to this entry yet.
+  // Returns true if the session was certainly still open after the log entry `index`. The result is
+  // false if the session may have expired, and also if this class has not read that entry yet.
   bool is_open(const SessionId& id, LogIndex index) const;
 
  private:
@@ -58,11 +57,10 @@ class SessionOracle {
   // The index of the last log entry that this class has read.
   LogIndex index_;
   LogTime now_;
-  // The earliest time at which a session or an idempotency key could expire. This class searches
-  // for expired ones only when the timestamps of the log entries have passed this time.
+  // No session or idempotency key expires before this time. Until a log entry has a later
+  // timestamp, there is no need to search for expired ones.
   LogTime due_{UINT64_MAX};
-  // All sessions that should be open after the entry at index_, which is the last entry that this
-  // class has read. The key is the number of the session.
+  // The sessions that should be open after the log entry at index_, by session number.
   std::map<uint64_t, Session> sessions_;
   // All idempotency keys that the nodes should remember after the entry at index_. A key identifies
   // a request, so that a repeated request is not executed twice.

@@ -41,10 +41,11 @@ void TallyCluster::after_step(Host& stepped) {
   }
   if (host.is_damaged()) host.settle_damage();
   for (const Note& note : host.last_notes()) {
-    // Two kinds of reports from a node reveal a bug:
-    // - Another node has broken the protocol. The simulator never forges messages between nodes, so
-    //   it cannot be the cause.
-    // - A follower has lost log entries, although the simulator has not made its disk lose a write.
+    // A node's trace events reveal a bug in two cases:
+    // - The node reports that another node has broken the protocol. The simulator cannot be the
+    //   cause, because it never forges messages between nodes.
+    // - The node reports that a follower has lost log entries, although no fault has made that
+    //   follower's disk lose a write.
     const bool lost = note.kind == NoteKind::follower_lost_entries &&
                       !host_at(note.peer.value() - 1).has_lost_write();
     if (is_impossible(note.kind) || lost) {
@@ -55,10 +56,9 @@ void TallyCluster::after_step(Host& stepped) {
 }
 
 void TallyCluster::before_new_disk(const Host& host) {
-  // Before the disk is replaced, tell each node that can reach this host the id of the old data
-  // directory. These nodes will then notice that the id has changed. Real nodes would already know
-  // the old id, because they exchange ids when they connect. Simulated nodes learn ids only from
-  // messages, and two followers may never have exchanged any.
+  // Let every node that can reach this host learn the id of its old data directory, so that they
+  // will notice when the id changes. Real nodes exchange these ids when they connect. Simulated
+  // nodes learn them only from messages, and two followers may never have sent each other one.
   for (const auto& other : hosts_) {
     const bool can_connect = other.get() != &host && other->has_node() && host.has_node() &&
                              !env_.network.is_cut(host.number(), other->number()) &&

@@ -210,9 +210,9 @@ std::string TallyHost::lose_write() {
 const Member* TallyHost::find_in(const Members& members) const {
   const Member* member = members.find(id());
   if (member == nullptr) return nullptr;
-  // A matching node id is not enough. When a host loses its disk, a new node with the same id
-  // replaces the old one, and `member` may still mean the old one. So compare the ids of the data
-  // directories, too. If the member's directory id is 0, it means the host's original node.
+  // Compare the ids of the data directories, too. A host that has lost its disk runs a new node
+  // with the same node id, and `member` may still describe the old node. A directory id of 0 stands
+  // for the host's original node.
   const bool is_same =
       is_listed_node(member->directory_id, directory_id(), /*was_added=*/disk_number_ > 0);
   return is_same ? member : nullptr;
@@ -246,9 +246,9 @@ bool TallyHost::request_members(std::vector<Member> members, std::string& refusa
   return refusal.empty() && request_wake();
 }
 
-// Returns the priority that the node has now. A leader hands leadership over to a voter with a
-// higher priority. To test this, the priorities change during a run. They do not change any more in
-// the liveness phase, which is the last part of the run.
+// Returns the node's current priority as a leader. The priorities change at random during a run, to
+// test that a leader hands over to a voter with a higher priority. They stop changing when the time
+// for faults is over.
 uint64_t TallyHost::priority() const {
   const int64_t period_ms = env_.params.raft().priority_ms();
   if (period_ms == 0) return RaftConfig().priority;
@@ -315,9 +315,9 @@ std::string TallyHost::entry_text(LogIndex index) const {
   return text;
 }
 
-// Describes, for the trace, the log entries that the node has just proposed: "proposes entry 7",
-// followed by the commands in that entry. `causes` is the part of the trace line that was already
-// written. Commands that it mentions are not repeated.
+// Returns a text for the trace about the entries that the node has just proposed, such as "proposes
+// entry 7", followed by the entry's commands. Leaves out commands that already appear in `causes`,
+// the first half of the trace line.
 std::string TallyHost::proposals_text(const std::string& causes) const {
   const Log& log = node_->raft().log();
   std::string text;

@@ -30,14 +30,15 @@ class TallyHost final : public Host, private tally::Network {
   TallyHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
             LocalReads* local_reads = nullptr);
 
-  // Call this each time that the node of a damaged host has run. If the node has recovered
-  // completely from the damage, is_damaged() returns false from then on.
+  // Checks whether the node has recovered completely from damage to its disk. If so, is_damaged()
+  // becomes false. While the host is damaged, call this each time that its node has run.
   void settle_damage();
-  // Returns true if this host's disk has ever silently lost a write. The node then lacked log
-  // entries without knowing it, so some rules do not apply to it.
+  // Returns true if this host's disk has ever silently lost a write. The node may then lack log
+  // entries that it has acknowledged, and the oracles must not blame it for that.
   bool has_lost_write() const { return lost_index_ != LogIndex(0); }
-  // Returns the number of a batch that this host's log is known to have written. If the log ends
-  // before this batch when the node starts, the node knows that its disk has lost data.
+  // A node writes its log in numbered batches. Returns the number of a batch that the node must
+  // find on its disk when it starts. If this batch is missing, the node knows that it has lost
+  // data.
   uint64_t known_batch() const { return known_batch_; }
   // The id of the node's data directory. It changes when the fault NEW_DISK replaces the directory.
   uint64_t directory_id() const { return directory_id_; }
@@ -84,9 +85,8 @@ class TallyHost final : public Host, private tally::Network {
   // The node and its log. Both are empty while the host is down.
   std::optional<Wal> wal_;
   std::optional<Node> node_;
-  // The last log entry that the disk has silently lost because of the fault LOST_WRITE, or 0 if
-  // this fault has not happened to this disk. The node has recovered from the fault when it has
-  // this entry again.
+  // The index of the last log entry that the fault LOST_WRITE has removed from this disk, or 0 if
+  // there was no such fault. The node has recovered when its durable log reaches this index again.
   LogIndex lost_index_;
   // How many times the fault NEW_DISK has replaced this host's data directory by an empty one. The
   // id of the data directory is computed from this number.
@@ -95,12 +95,12 @@ class TallyHost final : public Host, private tally::Network {
   // A node writes its log entries in numbered batches. This is the number of the newest batch that
   // was ever written to this host's log.
   uint64_t newest_batch_ = 0;
-  // Lets a starting node notice that it has lost data. The node writes its log in numbered batches,
-  // and must find at least the batch with this number on its disk.
+  // The node writes its log in numbered batches. If it cannot find this batch at its start, it
+  // knows that it has lost data.
   //
-  // A real node learns this number from its peers, so the number is usually behind. The simulator
-  // therefore keeps it low: 0 before the first sync, and then 1. Only a fault that wipes the disk
-  // or restores an old copy raises it to newest_batch_.
+  // A real node learns this number from its peers, so the number lags behind. To imitate this, the
+  // simulator uses 0 before the first sync, and 1 afterwards. It raises the number to newest_batch_
+  // only when a fault wipes the disk or restores an old copy.
   uint64_t known_batch_ = 0;
 };
 

@@ -16,19 +16,19 @@
 namespace tally::sim {
 namespace {
 
-// Returns a hash of a whole log after `entry` was added to it. `before` is the hash of the log
-// without this entry, or 0 if it was empty. With such hashes, two logs can be compared quickly.
+// Returns the hash of a log that ends with `entry`. `before` is the hash of the log up to the
+// previous entry, or 0 if there is none. These hashes make it quick to compare two logs.
 uint64_t chain_on(uint64_t before, const Entry& entry) {
   const std::string_view data = entry.data.view();
   return draw(before, entry.term.value(), entry.log_time.value(), static_cast<uint64_t>(entry.type),
               XXH3_64bits(data.data(), data.size()));
 }
 
-// Returns the header of the newest batch of writes in one log file, or a header with the position
-// {0, 0} if the file has no batch. `segment` is the number of the file, and `bytes` is its content.
+// Returns the header of the newest batch of writes in a log file. `segment` is the number of the
+// file, and `bytes` is its content. If the file has no batch, the header has the position {0, 0}.
 //
-// The result is used to check the node's recovery code, so this function must not use that code.
-// Instead, it tries every offset at which a batch could begin.
+// The function simply tries every possible offset. It must not use the node's recovery code,
+// because its purpose is to check that code.
 BatchHeader newest_batch(uint64_t segment, std::string_view bytes) {
   BatchHeader newest;
   for (size_t offset = 0; offset < bytes.size(); offset += 8) {
@@ -76,16 +76,12 @@ void TallyOracles::on_start(const TallyHost& host) {
   // write that was never synced can also survive a crash.
   const Media before = std::move(watched.media);
   // The term and the vote that the node must still have after the restart. Normally, these are the
-  // last ones that it made durable.
-  //
-  // A node that has lost them through disk damage does not vote until it is repaired. For such a
-  // node, use the term and the vote from before the damage, because it may now be restarting from
-  // an old, intact copy of its disk.
+  // last ones that it made durable. If disk damage has destroyed them, use the values from before
+  // the damage, because the node may be restarting from an intact copy of its disk.
   const HardState& promised = watched.votes_lost ? watched.lost.hard_state : before.hard_state;
-  // The node must still have its vote. But if damage had destroyed the vote, also accept the
-  // placeholder kForgottenVote: the node may have finished its repair and crashed before this class
-  // noticed. The placeholder is as safe as the real vote, because it stops the node from voting
-  // again in that term.
+  // The node must still have its vote. If damage has destroyed the vote, the placeholder
+  // kForgottenVote is just as good, because it stops the node from voting again in that term. A
+  // node can start with this placeholder if it crashed right after finishing its repair.
   const NodeId vote = raft.hard_state().voted_for;
   const bool keeps_vote = promised.voted_for == kNoNode || promised.voted_for == kForgottenVote ||
                           vote == promised.voted_for ||
@@ -109,16 +105,15 @@ void TallyOracles::on_start(const TallyHost& host) {
     }
   } else {
     check_kept(host, before);
-    // The node was being repaired before the restart, but its damaged disk may since have been
-    // replaced by an intact copy. If the node has all its lost entries again, the repair is over.
+    // A repair also ends if the damaged disk was replaced by an intact copy before this restart.
+    // The node then has all its lost entries again.
     if (watched.repairing && has_entries(host, watched.lost.terms)) {
       watched.repairing = false;
       watched.lost.terms.clear();
     }
   }
-  // Only set `repairing` here, and never clear it, even if the node's repair is now over.
-  // after_step() clears it, because that function also checks that the repair has restored all the
-  // entries that the node needs.
+  // Do not clear `repairing` here, even if the repair is over. Leave that to after_step(), which
+  // also checks that the node has got all the entries that it needs.
   watched.repairing |= raft.is_repairing();
   watched.votes_lost = raft.votes_lost();
   watched.media = Media{raft.hard_state(), committed_terms(raft.log().base_index())};
@@ -145,8 +140,8 @@ void TallyOracles::check_kept(const TallyHost& host, const Media& before) {
   const uint64_t held = std::min<uint64_t>(before.terms.size(), ledger_.size());
   for (uint64_t i = 1; i <= held; ++i) {
     if (before.terms[i - 1] != ledger_[i - 1].term) continue;
-    // If a snapshot covers this entry, the entry itself may be gone. check_applied() checks the
-    // state in the snapshot.
+    // Skip entries that a snapshot has replaced. check_applied() checks the snapshot's state
+    // instead.
     if (LogIndex(i) <= raft.log().base_index()) continue;
     if (LogIndex(i) <= raft.log().last_index() &&
         raft.log().term_at(LogIndex(i)) == before.terms[i - 1]) {
@@ -199,9 +194,9 @@ std::vector<Term> TallyOracles::committed_terms(LogIndex last) const {
   return terms;
 }
 
-// Called when a snapshot has replaced the beginning of the node's log. Checks that the last entry
-// covered by the snapshot was committed. Later checks still need the terms and hashes of the
-// replaced entries, so this function copies them from the committed entries.
+// Called when a snapshot has replaced the beginning of the node's log. Checks that the snapshot
+// ends with a committed entry. Also copies the terms and hashes of the replaced entries from
+// ledger_ to `watched`, because later checks need them.
 void TallyOracles::begin_log(const TallyHost& host, Watched& watched) {
   const EntryMark& base = host.node().raft().log().base();
   const uint64_t count = base.index.value();
@@ -246,15 +241,14 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
   nodes_[host.number()] = std::move(fresh);
 }
 
-// Returns what this class remembers about `member`. Usually, the member is the node that now runs
-// on the host. But after a host has lost its disk, the group may still list the old node, which had
-// the same id. The function then returns the data of the old node.
+// Returns what this class remembers about `member`. A host that has lost its disk runs a new node
+// with the same id. If `member` still describes the old node, the function returns the old node's
+// data.
 const TallyOracles::Watched& TallyOracles::watched_as(const Member& member) const {
   const Watched& newest = nodes_[member.id.value() - 1];
   for (const Watched& earlier : newest.earlier) {
-    // The old and the new nodes of a host differ in the ids of their data directories. If `member`
-    // has the directory id 0, it is one of the group's original members. The right node is then the
-    // oldest one, which this loop visits first.
+    // Find the node by the id of its data directory. The id 0 stands for one of the group's
+    // original members, so it matches the host's oldest node, which comes first in this loop.
     if (member.directory_id == 0 || member.directory_id == earlier.directory_id) return earlier;
   }
   return newest;
@@ -272,10 +266,12 @@ void TallyOracles::undamaged(const TallyHost& host, const std::string& message) 
           fmt::format("{}: {}", name_of(host), message));
 }
 
-// Called when disk damage has made the node forget its votes. Suppose that it had voted for itself
-// in term 5, and no other node has reached term 5. Then nobody relies on that vote, and the node
-// may safely vote for another candidate in term 5. This function deletes the records of all such
-// votes, so that the second vote is not reported as a violation.
+// Called when disk damage has made the node forget its votes. Deletes the node's votes for itself
+// in terms that no other node has reached.
+//
+// For example, the node has voted for itself in term 5, while all others are still in term 4.
+// Nobody relies on this vote, so it is not a violation if the node later votes for another
+// candidate in term 5.
 void TallyOracles::forget_candidacy(const TallyHost& host, Watched& watched) {
   Term reached;
   for (const Watched& other : nodes_) {
@@ -336,8 +332,8 @@ void TallyOracles::on_media(uint32_t host, std::string_view bytes) {
 
 void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
   Watched& watched = nodes_[host.number()];
-  // A node under repair must obey stricter rules for its messages. But its repair may have ended in
-  // the very step that sends this message, so first bring `watched.repairing` up to date.
+  // A node under repair must not vote or acknowledge entries. Update `watched.repairing` before
+  // checking this, because the repair may have ended in the step that sends this message.
   check_repair(host, watched);
   if (watched.repairing) check_silence(host, envelope.message);
   Term term_shown;
@@ -444,10 +440,9 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
                         name_of(host), match, snapshot->last.index.value()));
     return;
   }
-  // Find the term of the entry that the reply acknowledges. Normally, the node's log shows it. But
-  // if the node has moved to a newer term since it wrote the reply, a new leader may have
-  // overwritten the entry. Then use `watched.terms`, which shows the log as it was before this
-  // step.
+  // Find the term of the acknowledged entry. Normally, it can be read from the node's log. But if
+  // the node has entered a newer term since it created the reply, the new leader may have
+  // overwritten the entry. In that case, use `watched.terms`, which still describes the old log.
   const Raft& raft = host.node().raft();
   Term claimed;
   if (reply.term < raft.term()) {
@@ -476,9 +471,8 @@ void TallyOracles::after_step(const TallyHost& host) {
   const LogIndex first = node.last_output().persist.first_index;
   if (first != LogIndex(0)) check_log(host, watched, first);
   if (first != LogIndex(0) || node.last_output().persist.reset) check_members(host, watched);
-  // Only a voter may begin an election. The node may have received a new list of members in the
-  // same step, either before or after it began the election. So it is enough if the node was a
-  // voter before the step, or is one now.
+  // Only a voter may begin an election. It is enough that the node was a voter either before or
+  // after this step, because its list of members may have changed in the same step.
   if (!had_vote && !has_vote(host, watched)) {
     violate("members", "a node without a vote begins an election",
             fmt::format("{} asks for votes in term {}, but the members in its log give it no vote",
@@ -556,8 +550,8 @@ void TallyOracles::check_log(const TallyHost& host, Watched& watched, LogIndex f
   }
 }
 
-// Called when an entry that changes the members of the group was added to the node's log. If the
-// node has added the entry as the leader, this function checks that the change is allowed.
+// Records that the node's log has got an entry with a new list of members. If the node has created
+// this entry as the leader, also checks that the change is allowed.
 void TallyOracles::learn_members(const TallyHost& host, Watched& watched, const Entry& entry) {
   const std::optional<Members> next = Members::decode(entry.data.view());
   // An entry that cannot be decoded need not be reported here, because it makes a CHECK fail in the
@@ -600,12 +594,10 @@ MemberChanges TallyOracles::member_changes() const {
   return result;
 }
 
-// Returns true if the node may begin an election (§4.2.2). It may do so if it is a voter in its
-// newest committed list of members, or in any later list in its log. "Committed" refers to what the
-// node knew before this step.
+// Returns true if the node may begin an election (§4.2.2). It must be a voter in the last list of
+// members that it knew to be committed before this step, or in a later list in its log.
 //
-// A node that has lost its disk is a new node, so a list that names its predecessor with the same
-// id does not apply to it.
+// If the host has lost its disk, lists that describe its old node do not count.
 bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const auto& [since, members] = watched.members_at[i];
@@ -631,10 +623,10 @@ bool TallyOracles::are_quorum(const std::vector<NodeId>& ids) const {
   });
 }
 
-// Checks the timestamp (log time) that the leader has written into a new entry. For example, if the
-// entry was created 100 ms after the previous one, its timestamp must not be much more than 100 ms
-// later. If both entries come from the same leader, it must not be much less either. Called when
-// the entry first appears in any log.
+// Checks the timestamp of an entry that appears in a log for the first time. Timestamps must
+// advance about as fast as the simulated time. For example, an entry that was created 100 ms after
+// the previous one should have a timestamp about 100 ms later. They may advance more slowly only if
+// the leader has changed.
 void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const Placed& entry) {
   const Raft& raft = host.node().raft();
   const std::vector<Placed>& earlier = placed_[index.value() - 2];
@@ -663,9 +655,9 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
   }
 }
 
-// Checks that a quorum has voted for this new leader. The check is skipped as long as the members
-// have never changed and no node has lost its disk. In such a run, the check that each node votes
-// only once per term finds the same bugs.
+// Checks that a quorum has voted for this new leader. This check is needed only after the members
+// have changed or a node has lost its disk. Until then, it is enough to check that no node votes
+// twice in a term.
 void TallyOracles::check_elected(const TallyHost& host, const Watched& watched) {
   const bool is_first_group = std::all_of(nodes_.begin(), nodes_.end(),
                                           [](const Watched& each) { return each.earlier.empty(); });
@@ -712,9 +704,9 @@ void TallyOracles::check_leader(const TallyHost& host, Watched& watched) {
           {}, {}, LogIndex(count));
 }
 
-// Returns true if the entry is durable on this node's disk. While a damaged node is being repaired,
-// the entries that it had before the damage are included. The leader may not know yet that they are
-// lost, so it cannot be blamed for relying on them.
+// Returns true if the entry is durable on this node's disk. During a repair, the result is also
+// true for entries that the damage has destroyed. The leader may not know of the damage yet, so it
+// is allowed to rely on them.
 bool TallyOracles::holds(const Watched& watched, LogIndex index, Term term) {
   const auto held = [&](const std::vector<Term>& terms) {
     return index.value() <= terms.size() && terms[index.value() - 1] == term;
@@ -732,9 +724,8 @@ std::vector<NodeId> TallyOracles::media_holders(LogIndex index, Term term) const
 
 // Returns true if the entry with this index and term is durable on a quorum.
 //
-// If the leader's log changes the members after this entry, a quorum of either the old or the new
-// members is enough. The old members count because the leader may have committed the entry with
-// them, and begun the change in the same step, before this check could run.
+// If a later entry changes the members, a quorum of either the old or the new members is enough.
+// The leader may have committed the entry just before it began the change, in the same step.
 bool TallyOracles::is_on_quorum(const Watched& watched, LogIndex index, Term term) const {
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const LogIndex since = watched.members_at[i].index;
@@ -794,9 +785,9 @@ void TallyOracles::check_commit(const TallyHost& host, Watched& watched) {
   watched.commit_index = commit;
 }
 
-// Checks a leader that has just used its lease to answer reads without asking its followers. No
-// newer leader may commit anything while the lease lasts. So this leader's commit index must be the
-// highest that any node has reached.
+// Checks that a leader which answers reads under its lease is still the newest leader. Reports a
+// violation if another node has a higher commit index, because no newer leader may commit anything
+// while the lease lasts.
 void TallyOracles::check_lease(const TallyHost& host) {
   const Node& node = host.node();
   const std::vector<Note>& notes = node.last_notes();

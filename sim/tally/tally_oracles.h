@@ -74,9 +74,9 @@ class TallyOracles final : public Oracles {
 
   // Call this when the host's node has started.
   void on_start(const TallyHost& host);
-  // Call this before a fault silently removes `entries` from the host's disk. Returns true if the
-  // fault may do so, because each entry is also durable on a quorum of other nodes. The caller must
-  // then really remove the entries, because this class has already recorded them as lost.
+  // Returns true if a fault may silently remove `entries` from the host's disk. This is allowed
+  // only if each entry is also durable on a quorum of other nodes. If the result is true, the
+  // entries are recorded as lost, so the caller must really remove them.
   bool may_lose(uint32_t host, const std::vector<Entry>& entries);
   // Call this when the host has lost its data directory, before it starts a new node with an empty
   // one.
@@ -91,9 +91,8 @@ class TallyOracles final : public Oracles {
   void on_gone(const TallyHost& host, NodeId gone) { needless_elections_.on_gone(host, gone); }
   // Call this before a message from the host's node is sent.
   void on_send(const TallyHost& host, const Envelope& envelope);
-  // Call this when a completed sync has made these bytes durable on the host's disk: once for each
-  // write, in the order of the writes. This class reads the bytes to find out which log entries,
-  // terms and votes are durable.
+  // Call this for each write that a sync has made durable on the host's disk, in the order of the
+  // writes. The oracles decode `bytes` to learn which log entries, terms and votes are durable.
   void on_media(uint32_t host, std::string_view bytes);
   // Call this each time that the host's node has run.
   void after_step(const TallyHost& host);
@@ -115,18 +114,16 @@ class TallyOracles final : public Oracles {
     LogTime log_time;
     // The virtual time at which the entry was first seen in a log.
     VirtualTime seen_at;
-    // The sum of all clock jumps that faults had caused, on any host, before the entry was first
-    // seen. A leader takes an entry's log_time from its clock. So check_log_time() lets log_time
-    // advance further between two entries if clocks have jumped between them.
+    // How far faults had set clocks forward when the entry was first seen, added up over all hosts.
+    // A leader takes log_time from its clock, so check_log_time() must allow for these jumps.
     Duration jumped;
   };
   struct Committed {
     Term term;
     // A hash over this entry and all entries before it.
     uint64_t chain;
-    // The term in which this entry was committed: the current term of the first node that committed
-    // it, at that moment. This can be a later term than `term`, because a new leader also commits
-    // entries of earlier terms.
+    // The term that the first node to commit this entry was in at the time. It can be later than
+    // the entry's own term, because a new leader also commits older entries.
     Term committed_in;
   };
   // The durable content of a host's disk, derived from the syncs that have completed.
@@ -160,16 +157,16 @@ class TallyOracles final : public Oracles {
     // For each entry of the node's log, from index 1: a hash over this entry and all entries before
     // it.
     std::vector<uint64_t> chains;
-    // For each entry of the node's log, from index 1: its term. Unlike in the node itself, entries
-    // that were replaced by a snapshot are still included.
+    // The term of each entry in the node's log, beginning with index 1. The terms are kept even
+    // after a snapshot has replaced the entries.
     std::vector<Term> terms;
     // Every list of members that the node knows, oldest first: its initial list, and then one list
     // for each log entry that changes the members.
     std::vector<MembersAt> members_at;
     Media media;
-    // The last index that the node's durable snapshot covers. The entries up to this index are
-    // durable even if the log on disk (`media`) lacks them. This happens because the node stores a
-    // snapshot first, and updates its log afterwards.
+    // The last index that the node's durable snapshot covers. A node stores a snapshot before it
+    // updates its log, so the entries up to this index can be durable although `media` does not
+    // list them.
     LogIndex snapshot_index;
     // For each term, the candidate that the node has voted for, as seen in the messages that it
     // sent. The map is kept across restarts, because even a restarted node must not vote twice in
@@ -180,9 +177,9 @@ class TallyOracles final : public Oracles {
     // How many entries were committed when the repair began. The node must have all of them when
     // the repair ends.
     uint64_t repair_needs = 0;
-    // What was durable on the disk before it was damaged. During the repair, the oracles act as if
-    // the node still had these entries. The node may have acknowledged them, so a leader that does
-    // not know of the damage yet is allowed to commit them.
+    // What was durable on the disk before it was damaged. During the repair, the oracles treat
+    // these entries as if the node still had them. The reason is that the node may have
+    // acknowledged them, and the leader may commit them before it learns of the damage.
     Media lost;
     // True if the node is under repair, and has also forgotten its term and its vote. It must not
     // vote until the repair is complete.
@@ -190,9 +187,9 @@ class TallyOracles final : public Oracles {
     // True if the host's disk has ever silently lost a write. The node may then lack entries that
     // it has acknowledged, and this is not its mistake.
     bool lost_write = false;
-    // The nodes that ran on this host before, oldest first. Each time that the host loses its disk,
-    // a new node with the same id replaces the old one. The old node's data is kept here, because
-    // the group lists the old node as a member until it is removed.
+    // The data of the nodes that ran on this host before, oldest first. A host gets a new node each
+    // time that it loses its disk. The old node's data is still needed, because the old node
+    // remains a member until the group removes it.
     std::vector<Watched> earlier;
   };
 
@@ -235,22 +232,20 @@ class TallyOracles final : public Oracles {
   std::vector<Watched> nodes_;
   // For each term, the first node that was seen as its leader. There must never be a second one.
   std::map<Term, NodeId> leaders_;
-  // Every entry that has ever appeared in any log, grouped by log index: placed_[0] holds the
-  // entries with index 1, at most one for each term. The oracles use it to check log matching: two
-  // logs that have an entry with the same index and term must be equal up to that entry.
+  // Every entry that has ever appeared in any log. placed_[0] holds the entries with index 1, and
+  // so on. They are used to check log matching: if two logs have an entry with the same index and
+  // term, they must be equal up to that entry.
   std::vector<std::vector<Placed>> placed_;
   // All entries that were committed by any node, in order. All other nodes must commit the same
   // entries. The first element is the entry at index 1.
   std::vector<Committed> ledger_;
-  // Every committed list of members, in the order of the log. It tells this class which lists a
-  // node has received through a snapshot, because such a node never sees the log entries that
-  // contained them.
+  // Every committed list of members, in the order of the log. It is needed when a node installs a
+  // snapshot, because the node's log then lacks the entries that contained these lists.
   std::vector<MembersAt> committed_members_;
   // Every membership change that a leader has begun, oldest first.
   std::vector<Change> changes_;
-  // A summary of the replicated state after a certain log entry was applied. It is taken from the
-  // first node that is seen at this entry. Every other node must have the same state after applying
-  // the entry.
+  // A summary of the state that every node must have after applying a certain log entry. It is
+  // taken from the first node that the oracles see at this entry.
   struct StateAfterEntry {
     NodeId node;  // kNoNode if this class has never seen a node in exactly this state
     uint64_t state_hash = 0;

@@ -18,15 +18,14 @@
 namespace tally::sim {
 namespace {
 
-// An increment of this size brings a counter close to the limit of int64_t. The other increments
-// are 1, 10 and 100, and this one must be a multiple of 100. If each size is a multiple of the
-// smaller ones, the linearizability checker has an easy task. Otherwise, it may fail to reach a
-// verdict.
+// An increment of this size brings a counter close to the limit of int64_t. It must be a multiple
+// of the other increments, which are 1, 10 and 100. Otherwise, the linearizability checker would
+// have a much harder search, and might not reach a verdict.
 constexpr int64_t kEdgeDelta = 9'223'372'036'854'775'800;
 
 // The kinds of random choices that this workload makes, such as the size of an increment (kDelta).
-// The value is passed to draw() (see core/draw.h), so that each kind gets independent random
-// numbers. The values that are skipped here are used in sim/world/sim_clients.cpp.
+// Each kind passes its own number to draw() (core/draw.h), and so gets independent random values.
+// The numbers that are missing from this list are taken by sim/world/sim_clients.cpp.
 enum Aspect : uint64_t {
   kName = 3,
   kDelta = 4,
@@ -35,9 +34,9 @@ enum Aspect : uint64_t {
   kBounded = 10,
   kEdge = 11,
 };
-// Selects the random numbers that choose a counter's properties, such as its bounds. It is passed
-// to bits() as `lane`, which normally says which client is choosing. Clients never use such a high
-// number, so these choices are independent of the clients' choices.
+// A made-up lane number for choosing the properties of the counters, such as their bounds. bits()
+// computes random numbers from the lane number of a client, but no client makes these choices. The
+// number is so high that no real client has it.
 constexpr uint64_t kNameKey = 1'000'000;
 
 Increment increment_of(const ClientOperation& operation) {
@@ -118,9 +117,8 @@ Operation::Status CounterWorkload::record(const OperationId& id, const ClientOpe
                                           Ending ending) {
   std::string_view reply = ending.reply;
   const CounterAnswer answer = take_answer(reply);
-  // A pipelined command is an increment followed by a read. The command as a whole has the status
-  // kOk even if its increment was refused. The history needs the status of the increment, so take
-  // it from the first of the two answers in the reply.
+  // A pipelined command is an increment followed by a read. Its status is kOk even if the increment
+  // was refused. So look at the increment's own answer to find the status for the history.
   const bool pipelined = operation.manner() == ClientOperation::PIPELINED;
   const bool refused = pipelined && answer.error != CounterAnswer::Error::kNone;
   if (ending.status == Operation::Status::kOk && refused) {

@@ -18,21 +18,20 @@
 namespace tally::sim {
 namespace {
 
-// Passed to draw() to get the random number for a client's command. The value is arbitrary, but
-// must differ from those in sim/world/sim_clients.cpp. Otherwise, the command would be tied to
-// another random choice of the client.
+// An argument for draw() that says "this random number chooses a client's command". It must differ
+// from the values in sim/world/sim_clients.cpp, or two of a client's choices would use the same
+// random number.
 constexpr uint64_t kCommandAspect = 4;
 
-// A command that was executed while the log was replayed after the run, and the answer that its
-// client should have got.
+// After the run, the log is replayed to find the correct answers. This is the correct answer to one
+// command.
 struct Executed {
   OperationId id;
   Ending answer;
 };
 
-// Returns the command with the id of its operation in front. In a simulated run, each command
-// begins with such an id. Without the id, LogWitness could not distinguish a repeated command from
-// a new command with the same bytes.
+// Returns `command` with the id of its operation in front. The id lets LogWitness tell whether one
+// command was executed twice, or whether two commands just have the same bytes.
 std::string with_id(const OperationId& id, std::string_view command) {
   std::string tagged;
   put_number(id.lane, tagged);
@@ -179,14 +178,15 @@ std::string LogWitness::text_of(const Seen& seen) const {
                      ending.return_ns ? ms_text(*ending.return_ns) : "?");
 }
 
-// Describes the operation in such a way that `tallysim explain` can find its lines in the trace.
+// Returns what `tallysim explain` needs to find this operation in the trace: its client, its times
+// and its text.
 InvolvedRequest LogWitness::involved(const Seen& seen) const {
   const std::string text = request_text(seen.operation);
   return {client_of_lane(seen.id.lane), seen.ending.invoke_ns, seen.ending.return_ns,
           seen.operation.get() ? "get " + text : text + " ("};
 }
 
-// Checks that the answer that a client got for an operation equals `expected`, the answer found by
+// Checks that the client got the correct answer, `expected`. The correct answer comes from
 // replaying the log after the run.
 void LogWitness::check_answer(const Seen& seen, const Ending& expected, Oracles& oracles) const {
   const Ending& ending = seen.ending;
@@ -224,9 +224,11 @@ void LogWitness::check_real_time(Oracles& oracles) const {
   }
 }
 
-// Called for each command that is executed while the log is replayed after the run. Checks that a
-// client has sent the command, that it is executed only once, and that the client's answer equals
-// `expected`, the answer from the replay.
+// After the run, the log is replayed, and this function is called for each executed command. It
+// checks that:
+// - a client has really sent the command,
+// - the command is executed only once,
+// - the client got the same answer as the replay (`expected`).
 void LogWitness::check_command(const OperationId& id, const Ending& expected, Oracles& oracles) {
   const auto found = commands_.find(id);
   if (found == commands_.end()) {
@@ -249,9 +251,9 @@ void LogWitness::check_command(const OperationId& id, const Ending& expected, Or
 void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
                        RunResult& /*result*/) {
   if (oracles.violation()) return;
-  // Sort the queries by the log entry at which they were answered. Queries with the same entry have
-  // seen the same state, so they may have any order. Use the order in which they began, because it
-  // never contradicts real time.
+  // Sort the queries by the log index at which they were answered. Queries with the same index have
+  // seen the same state, so sort those by their start times. This keeps them in an order that
+  // agrees with real time.
   std::sort(queries_.begin(), queries_.end(), [](const Seen& a, const Seen& b) {
     return std::tuple(a.ending.index, a.ending.invoke_ns, a.id) <
            std::tuple(b.ending.index, b.ending.invoke_ns, b.id);

@@ -111,8 +111,8 @@ class RecordsModel final : public StateMachine {
       }
       std::istringstream stream(plain);
       stream >> verb >> table;
-      // Read the record's ID and the optional version, as in "host1" or "host1@7". A request with a
-      // {selector} has no ID, so read a word only if a version such as "@7" follows the selector.
+      // The next word is the record's ID with an optional version, such as "host1" or "host1@7". If
+      // the request has a {selector} instead of an ID, this word is only "@7", or is missing.
       if (begin == std::string_view::npos || text.substr(end + 1).starts_with('@')) stream >> id;
       const size_t at = id.find('@');
       if (at != std::string::npos) version = std::stoull(id.substr(at + 1));
@@ -215,9 +215,9 @@ std::string draw_command(uint64_t random) {
   };
   const bool by_selector = pick(random, 4, 4) == 0;
   std::string target = by_selector ? "{" + draw_selector(random) + "}" : draw_id(random);
-  // Make one command in four conditional: with "@VERSION", it is refused if the record was changed
-  // after that version. The version is chosen below 200, so refusals become more frequent as the
-  // real versions grow during the run.
+  // Add "@VERSION" to one command in four. Such a command is refused if the record has changed
+  // since that version. The version is random and below 200. Real versions keep growing, so
+  // refusals become more frequent later in the run.
   if (pick(random, 5, 4) == 0) target += fmt::format("@{}", pick(random, 6, 200));
   const std::string place = fmt::format("{} {}", draw_table(random), target);
   switch (pick(random, 7, 8)) {

@@ -30,13 +30,12 @@ struct SimpleWorkload {
   std::function<std::string(uint64_t random)> command = {};
   std::function<std::string(uint64_t random)> query = {};
 
-  // An optional reference implementation: a second, simpler version of your state machine, written
-  // independently. The simulator compares its replies with those that the clients got, and calls
-  // only make_new(), apply() and read() on it.
+  // Optional: a second, simpler version of your state machine, written independently. The simulator
+  // checks that the clients got the same replies as this model gives. It calls only make_new(),
+  // apply() and read().
   //
-  // If this is null, the simulator compares with another instance of your real state machine. It
-  // then finds bugs that make nodes or runs differ, but not a command that gives the same wrong
-  // result everywhere.
+  // Without a model, the simulator compares your state machine with itself. It then still notices
+  // if nodes disagree, but not if they all give the same wrong answer.
   std::unique_ptr<StateMachine> model = {};
 
   // Optional functions that turn a command, a query or a reply into readable text for the trace.

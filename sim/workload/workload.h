@@ -37,11 +37,10 @@ struct SimpleWorkload;
 
 // Identifies an operation of a client in a run.
 struct OperationId {
-  // The number of the lane. A lane executes one operation at a time, and a client can have several
-  // lanes (see sim/world/sim_clients.h).
+  // The lane that executes the operation. A lane is like a thread of a client: it executes one
+  // operation at a time, and a client can have several (see sim/world/sim_clients.h).
   uint64_t lane = 0;
-  // Counts the operations that `lane` executes one after the other: 1 for the first, 2 for the
-  // second, and so on.
+  // The number of the operation within `lane`: 1 for the first, 2 for the second, and so on.
   uint64_t sequence = 0;
 
   auto operator<=>(const OperationId&) const = default;
@@ -85,21 +84,20 @@ class Workload {
   // nodes: as a query if `operation.get()` is true, and otherwise as a command. A workload can add
   // `id` to a command, in order to recognise the command in the log.
   virtual std::string request(const OperationId& id, const ClientOperation& operation) const = 0;
-  // Returns the bytes of a command that an attacker sends while the client executes `operation`.
-  // The nodes must refuse it, because the attacker does not know the client's session. If they
-  // execute it nevertheless, judge() should notice it.
+  // Returns a command that an attacker sends in the client's name, while the client executes
+  // `operation`. The nodes must refuse this forged command. Choose it so that judge() notices if
+  // they execute it.
   virtual std::string forged_command(const ClientOperation& operation) const = 0;
 
   // ---- Judging the answers
 
   // Called for each entry of the log, in the order of the log, when the first node commits it.
   virtual void on_commit(const Entry& entry) { static_cast<void>(entry); }
-  // Records how an operation has ended, and returns the status under which the run's statistics
-  // should list it. This is normally `ending.status`, but a workload can correct it, for example if
-  // the reply contains a refusal.
+  // Records how an operation has ended. Called once for each operation that was sent, at the latest
+  // at the end of the run.
   //
-  // Called once for each operation whose request was sent. For an operation that never ends, the
-  // call comes at the end of the run.
+  // Returns the operation's status for the statistics of the run. This is normally `ending.status`,
+  // but the workload may correct it, for example if it finds a refusal in the reply.
   virtual Operation::Status record(const OperationId& id, const ClientOperation& operation,
                                    Ending ending) = 0;
   // Called once, after the run. Checks the answers to all recorded operations, and reports wrong
@@ -120,9 +118,8 @@ class Workload {
   virtual std::string command_text(std::string_view command) const = 0;
   virtual std::string query_text(std::string_view query) const = 0;
   virtual std::string reply_text(std::string_view reply) const = 0;
-  // Adds all recorded operations to `story`, so that `tallysim report` can draw them. A workload
-  // that puts its operations into RunResult::history need not override this, because the report
-  // finds them there.
+  // Adds all recorded operations to `story`, so that `tallysim report` can draw them. There is no
+  // need to override this if the workload already puts its operations into RunResult::history.
   virtual void add_requests_to(Story& story) const { static_cast<void>(story); }
 };
 

@@ -27,8 +27,8 @@ class Cluster {
   // the simulator can check only the answers that the clients get.
   virtual bool has_status() const = 0;
 
-  // Called when a message arrives at a running node. Returns false if the node must not get the
-  // message, because it would have refused the connection of the sender.
+  // Returns true if the host's node may receive this message, which has just arrived. Returns false
+  // if a real node would have refused the sender, for example because the sender has lost its data.
   virtual bool admit(const Host& /*host*/, const Packet& /*packet*/, VirtualTime /*sent_at*/) {
     return true;
   }
@@ -37,10 +37,9 @@ class Cluster {
 
   // ---- Changes of the members
 
-  // Returns the list of members that `leader` should be asked to switch to next, or nullopt if the
-  // change is complete. This is called repeatedly during the faults CHANGE_MEMBERS and NEW_DISK,
-  // because a membership change can take several steps. `targets` are the numbers of the hosts that
-  // the fault acts on.
+  // Returns the list of members for the next step of a membership change, or nullopt if the change
+  // is complete. The caller then asks `leader` to switch to this list. Called repeatedly during the
+  // faults CHANGE_MEMBERS and NEW_DISK. `targets` are the hosts that the fault acts on.
   virtual std::optional<std::vector<Member>> next_members(
       const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const = 0;
   // Returns true if `host` must get an empty disk before `leader` can add it to the group.
@@ -57,8 +56,8 @@ class Cluster {
   virtual void start_local_reads() {}
   virtual void stop_local_reads() {}
   virtual void finish_local_reads() {}
-  // Called when it is time for the client that runs on `host` to read from the node on the same
-  // host. Returns the read request, or nullopt if there is nothing to send.
+  // Begins the next read of the client that runs in the same process as the host's node. Returns
+  // the request for the node, or nullopt if there is none.
   virtual std::optional<Envelope> begin_local_read(const Host& /*host*/) { return std::nullopt; }
 };
 

@@ -26,11 +26,11 @@ namespace tally::sim {
 
 class Digest {
  public:
-  // The hash of the run so far is saved as a checkpoint each time that this many events have
-  // passed. Two runs can then be compared by their checkpoints.
+  // The number of events between two checkpoints. A checkpoint is a saved hash of the run so far,
+  // and is used to compare two runs.
   static constexpr uint64_t kCheckpointInterval = 64;
-  // To show at which event two runs begin to differ, the low 16 bits of the run's hash are saved
-  // after each event. To limit the memory of long runs, this stops after this many events.
+  // After each event, the low 16 bits of the run's hash are saved, to show where two runs begin to
+  // differ. At most this many values are saved, so that long runs do not need too much memory.
   static constexpr size_t kMarkCountMax = 100'000;
 
   void fold(uint64_t word) {
@@ -42,17 +42,17 @@ class Digest {
   // Adds every field of the message to the digest.
   void fold(const Message& message);
 
-  // Call this at the end of each event, after adding its values to the digest. Events are numbered
-  // from 1.
+  // Finishes the event with this number, counted from 1. Call this after adding the event's values.
   //
-  // The function saves samples of the digest, which later show where two runs begin to differ: the
-  // low 16 bits after each event (marks()), and all bits after every 64th event (checkpoints()).
+  // The function saves samples of the hash, which show where two runs begin to differ. It saves the
+  // low 16 bits after each event (marks()), and the whole hash after every 64th event
+  // (checkpoints()).
   void end_event(uint64_t event) {
     flush();
     if (event % kCheckpointInterval == 0) checkpoints_.push_back(value_);
     if (marks_.size() < kMarkCountMax) marks_.push_back(static_cast<uint16_t>(value_));
   }
-  // The digest, which is a hash of everything that had happened when end_event() was last called.
+  // Returns the hash of everything that has happened, up to the last call of end_event().
   uint64_t value() const { return value_; }
   const std::vector<uint64_t>& checkpoints() const { return checkpoints_; }
   const std::vector<uint16_t>& marks() const { return marks_; }

@@ -48,21 +48,20 @@ inline uint64_t draw_key(int64_t steady_ms, VirtualTime now, uint64_t ordinal) {
   return static_cast<uint64_t>(now.time_since_epoch() / std::chrono::milliseconds(steady_ms));
 }
 
-// What happens in an event. An event also has two numbers, `who` and `a`. Their meaning depends on
-// the kind of the event, and is explained for each kind below. Hosts, clients and the faults in the
-// plan are numbered from 0.
+// The kinds of events. Each event also carries two numbers, `who` and `a`, whose meaning is
+// explained below for each kind. Hosts, clients and faults are numbered from 0.
 enum class EventKind : uint8_t {
   // A host starts its node. `who` is the host.
   kStart = 1,
   // A message arrives at a host. `who` is the host. `a` is the number under which SimNetwork stores
   // the message.
   kDeliver,
-  // The timer of a host's node expires. `who` is the host. `a` is the number of this timer event.
-  // The host ignores the event if a newer one has replaced it.
+  // The timer of a host's node expires. `who` is the host. `a` numbers the host's timer events, so
+  // that it can ignore all but the newest.
   kTimer,
-  // A node handles all input that has arrived since it last ran. `who` is the host. `a` is the
-  // value of Host::start_count() when this event was scheduled, so a restarted node can ignore the
-  // event.
+  // A node handles all input that has arrived since it last ran. `who` is the host. `a` is
+  // Host::start_count() at the time of scheduling. The event is ignored if the node has restarted
+  // since then.
   kWake,
   // A disk call completes. `who` is the host. `a` is the id of the call in SimDisk.
   kDisk,
@@ -72,11 +71,11 @@ enum class EventKind : uint8_t {
   // A client notices that its connection to a node is broken. `who` is the client. `a` is the id of
   // the node.
   kClientBroken,
-  // A client begins its next operation. `who` is the client. A client can execute several
-  // operations at the same time, each in a lane of its own. `a` is the lane of this operation.
+  // A client begins its next operation. `who` is the client, and `a` is the lane. A client has one
+  // lane for each operation that it can have in flight.
   kClientOperation,
-  // A client's timer expires. `who` is the client. `a` is the number of this timer event. The
-  // client ignores the event if a newer one has replaced it.
+  // A client's timer expires. `who` is the client. `a` numbers the client's timer events, so that
+  // it can ignore all but the newest.
   kClientTimer,
   // A fault begins. `a` is the fault's position in the plan.
   kFault,
@@ -85,8 +84,9 @@ enum class EventKind : uint8_t {
   kFaultStep,
   // A fault ends. `a` is the fault's position in the plan.
   kFaultEnd,
-  // The simulator checks whether the current phase of the run is over. This happens when the time
-  // for faults is up, and later at each deadline for the nodes' recovery. `who` and `a` are 0.
+  // The simulator checks whether the current phase of the run is over. It does so when the time for
+  // faults is up, and later whenever the nodes reach a deadline for making progress. `who` and `a`
+  // are 0.
   kPhase,
   // A client that runs in the same process as a node begins its next read (see LocalReads). `who`
   // is the host, `a` is 0.
@@ -95,8 +95,8 @@ enum class EventKind : uint8_t {
 
 struct Event {
   VirtualTime at;
-  // The number of this event, counted from 1 in the order in which events were pushed. Events with
-  // the same time are handled in this order.
+  // 1 for the first event that was pushed, 2 for the second, and so on. Events with the same time
+  // are handled in this order.
   uint64_t order = 0;
   EventKind kind = EventKind::kStart;
   // The meaning of `who` and `a` depends on `kind`: see EventKind.
@@ -129,15 +129,15 @@ class EventQueue {
     soon_[place] = event;
   }
 
-  // From now on, the queue stores the origin of each event, so that a failure can be explained
-  // later. The origin is the event that the simulator was handling when it pushed the new event.
+  // Makes the queue remember, for each event, which earlier event has scheduled it. This is needed
+  // to explain a failure later.
   // REQUIRES: nothing has been pushed yet.
   void remember_origins() { remembers_ = true; }
-  // Sets the number of the event that is being handled now. The queue stores this number with each
-  // event that is pushed from now on, to remember which event caused it.
+  // Tells the queue which event is being handled now. The queue records it as the cause of all
+  // events that are pushed from now on.
   void set_current(uint64_t number) { current_ = number; }
-  // Returns the number of the event that caused `event`, which is the one that the simulator was
-  // handling when it scheduled `event`. Returns 0 if `event` was scheduled before the run began.
+  // Returns the number of the event that scheduled `event`, or 0 if it was scheduled before the run
+  // began.
   // REQUIRES: remember_origins() was called.
   uint64_t origin_of(const Event& event) const { return origins_[event.order - 1]; }
 
@@ -173,9 +173,9 @@ class EventQueue {
   // For each event that was ever pushed, the number of the event that caused it. The index is
   // Event::order - 1. Empty unless remember_origins() was called.
   std::vector<uint64_t> origins_;
-  // A small sorted array for events that are due soon, with the earliest one last. Only the first
-  // `soon_count_` elements are in use. When the array is full, the latest event goes to `heap_`.
-  // This is faster than a heap alone, because most events are due soon after they are pushed.
+  // Most events are due soon after they are pushed. They are kept in this small sorted array, which
+  // is faster than a heap. The first `soon_count_` elements are in use, and the last of them is due
+  // first. If the array is full, the event that is due last goes to `heap_`.
   std::array<Event, 32> soon_;
   size_t soon_count_ = 0;
   std::vector<Event> heap_;

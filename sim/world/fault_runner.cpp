@@ -17,9 +17,9 @@ bool contains(const std::vector<Value>& values, Value value) {
   return std::find(values.begin(), values.end(), value) != values.end();
 }
 
-// Returns the nodes that a fault acts on, as a text for the trace. For example, " (n1 / n2, n3)"
-// means n1 and its links to n2 and n3. The text is needed only if the fault names a node by its
-// role, such as "the leader". Otherwise it is empty, because the trace already shows the node ids.
+// Returns a text for the trace that says which nodes a role such as "the leader" stands for. For
+// example, " (n1 / n2, n3)" means that the fault acts on the links between n1 and the nodes n2 and
+// n3. Returns an empty string if the fault names all its nodes by id.
 std::string roles_text(const Fault& fault, const std::vector<uint32_t>& targets,
                        const std::vector<uint32_t>& peers) {
   std::string text;
@@ -42,8 +42,8 @@ DiskPoint disk_point(const Fault& fault) {
   return static_cast<DiskPoint>(fault.point() - CrashPoint_MIN);
 }
 
-// A CRASH_POINT fault crashes a host at a certain disk call. Returns true if the host's latest
-// crash happened at the call that `fault` specifies.
+// Returns true if the host's latest crash happened at the disk call that this CRASH_POINT fault was
+// waiting for, such as "before the third sync".
 bool is_at_point(const Fault& fault, const Host& host) {
   if (disk_point(fault) != host.last_crash_point()) return false;
   return !fault.has_ordinal() ||
@@ -96,8 +96,8 @@ void FaultRunner::begin(size_t position) {
     }
   }
   for (const uint32_t number : ongoing.targets) set_disk_faults(*env_.hosts[number]);
-  // Most faults have an effect at once, so count them now. A fault that waits for a certain disk
-  // call or message is counted when that call or message comes.
+  // Most faults have an effect at once, so add them to the statistics now. A fault that waits for a
+  // certain disk call or message is added when that call or message comes.
   if (!traits_of(fault.kind()).waits_for_call) count_fired(position);
   if (fault.kind() == FLAP) {
     ongoing.flap_cut = true;
@@ -197,9 +197,9 @@ void FaultRunner::hold_link(Ongoing& ongoing, uint32_t from, uint32_t to) {
   if (from != to) ongoing.link_held[from * env_.hosts.size() + to] = true;
 }
 
-// Decides which network links the fault affects. For most kinds of faults, these are the links
-// between two sets of hosts, the fault's targets and its peers. If the plan names no peers, all
-// other hosts are the peers.
+// Decides which network links the fault affects. Most faults affect the links between two sets of
+// hosts, which the plan calls targets and peers. If the plan names no peers, the peers are all
+// hosts except the targets.
 void FaultRunner::choose_links(size_t position) {
   const Fault& fault = env_.plan[position];
   Ongoing& ongoing = ongoing_[position];
@@ -241,8 +241,8 @@ void FaultRunner::choose_links(size_t position) {
   }
 }
 
-// If `change` is 1, cuts, slows down or resets the fault's links, depending on the kind of the
-// fault. If `change` is -1, restores them.
+// Applies the fault to its links if `change` is 1, and undoes it if `change` is -1. Depending on
+// its kind, the fault cuts the links, slows them down or resets them.
 void FaultRunner::apply_links(size_t position, int change) {
   const Fault& fault = env_.plan[position];
   const Ongoing& ongoing = ongoing_[position];
@@ -278,8 +278,7 @@ void FaultRunner::begin_messages(size_t position) {
 }
 
 // Writes a trace line for each message that a MESSAGES fault has lost, delayed or duplicated since
-// the last call. When a fault affects its first message, also adds the fault to the statistics in
-// fired_.
+// the last call. If this was the fault's first effect, also updates the statistics.
 void FaultRunner::tell_struck_messages() {
   for (const SimNetwork::Struck& struck : env_.network.take_struck()) {
     const Fault& fault = env_.plan[struck.id];
@@ -293,9 +292,9 @@ void FaultRunner::tell_struck_messages() {
   }
 }
 
-// Records that the current event affects all hosts that the fault acts on. The explanation of a
-// failure can then trace later events on these hosts back to the fault. Called when the fault
-// begins and when it ends.
+// Records that the fault affects its hosts in the current event. `tallysim explain` can then show
+// the fault as a cause of what happens on these hosts later. Called when the fault begins and when
+// it ends.
 void FaultRunner::touch_story(const Ongoing& ongoing) {
   if (env_.story == nullptr) return;
   for (const uint32_t number : ongoing.targets) env_.story->touch(number);
@@ -354,9 +353,8 @@ bool FaultRunner::strike(const Fault& fault, Host& host) {
   }
 }
 
-// Takes the host's node down. A KILL fault ends only the process; all other faults cut the power of
-// the host. Returns false if the host is already down because of another fault. The host then stays
-// down until both faults have ended.
+// Takes the host's node down. A KILL fault ends only the process, and all other faults cut the
+// host's power. Returns false if the host was already down.
 bool FaultRunner::take_down(const Fault& fault, Host& host) {
   if (host.state() == Host::State::kDown) return false;
   if (fault.kind() == KILL) {
@@ -375,9 +373,9 @@ void FaultRunner::tell_clients(const Host& host) {
   env_.clients.on_node_down(host.id(), ++down_count_);
 }
 
-// Tells the nodes on the hosts `peers` that the process on the host `gone` has ended. If `peers` is
-// empty, tells all other nodes. Real nodes notice this, too, because the operating system of that
-// host closes its connections and refuses new ones.
+// Tells other nodes that the process on the host `gone` has ended. Real nodes notice this because
+// their connections to it are closed. `peers` lists the hosts to tell. If it is empty, all other
+// hosts are told.
 void FaultRunner::tell_peers(const Host& gone, const std::vector<uint32_t>& peers) {
   for (const auto& other : env_.hosts) {
     if (!peers.empty() && !contains(peers, other->number())) continue;
@@ -390,11 +388,10 @@ void FaultRunner::tell_peers(const Host& gone, const std::vector<uint32_t>& peer
   }
 }
 
-// Damages the host's disk. Returns true if the fault had an effect, which means that it damaged
-// some data or took the host down.
+// Damages the host's disk. Returns true if this damaged some data or took the host down.
 //
-// The function does nothing if fewer than a quorum of hosts would be left with intact disks. The
-// parameter `faults.damage_majority` switches this protection off.
+// A quorum of hosts must keep intact disks, so the function does nothing if too few would be left.
+// The parameter `faults.damage_majority` lifts this limit.
 bool FaultRunner::damage(const Fault& fault, Host& host) {
   std::vector<NodeId> intact;
   for (const auto& other : env_.hosts) {
@@ -482,8 +479,8 @@ void FaultRunner::release_host(const Fault& fault, Host& host) {
   host.resume();
 }
 
-// Returns true if a fault is active and acts on the host with the number `number`. `position` is
-// the position of the fault in the plan.
+// Returns true if the fault at this position of the plan is active, and has the host `number` among
+// its targets.
 bool FaultRunner::acts_on(size_t position, uint32_t number) const {
   const Ongoing& ongoing = ongoing_[position];
   return ongoing.begun && !ongoing.ended && contains(ongoing.targets, number);
@@ -492,18 +489,18 @@ bool FaultRunner::acts_on(size_t position, uint32_t number) const {
 // Returns true if the host must stay down because of the fault at this position of the plan.
 bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   const Fault& fault = env_.plan[position];
-  // Some faults stop the node at a disk call. Once that has happened (`hit`), the host stays down
-  // until the fault ends. In two cases, `hit` does not keep the host down:
-  // - After a crash at the Nth disk call (`ordinal`), the node restarts at once.
-  // - For a MESSAGES fault, `hit` only means that a message was affected.
+  // If a fault has stopped the node at a disk call (`hit`), the host stays down until the fault
+  // ends. There are two exceptions:
+  // - A fault that waits for the Nth disk call (`ordinal`) lets the node restart at once.
+  // - A MESSAGES fault also sets `hit`, but never stops a node.
   const bool ends_by_itself = fault.has_ordinal() || fault.kind() == MESSAGES;
   const bool down = takes_down(fault) || (ongoing_[position].hit && !ends_by_itself);
   return down && acts_on(position, number);
 }
 
-// Applies the combined effect of all active faults to the host's disk. If several faults slow the
-// disk down or limit its space, the most severe one applies. A fault that crashes the host at a
-// disk call, or makes a sync fail, does so only once.
+// Applies all active faults to the host's disk. If several faults slow the disk down or limit its
+// space, the most severe one wins. Faults that cause a crash or a failed sync act only once, so
+// they are left out after that.
 void FaultRunner::set_disk_faults(Host& host) {
   Host::DiskFaults faults;
   Host::CrashPoints points;
@@ -571,9 +568,9 @@ void FaultRunner::after_node_end(Host& host, Host::End end) {
     count_fired(position);
     if (fault.has_ordinal()) env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
-  // Restart a node that has stopped by itself, for example after a failed sync. Usually the node is
-  // restarted when the SYNC_FAILS fault ends, but a slow sync can fail after that, and the node
-  // would then stay down. If a fault still keeps the host down, this start does nothing.
+  // Restart a node that has stopped by itself, for example after a failed sync. It is not enough to
+  // restart the node when the fault ends, because a slow sync can fail even later. If an active
+  // fault still keeps the host down, this event does nothing.
   if (end == Host::End::kStopped) {
     env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }

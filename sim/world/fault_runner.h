@@ -44,8 +44,7 @@ class FaultRunner {
     // Records which event led to which other event, so that failures can be explained. Null if this
     // record is not needed.
     Story* story;
-    // FaultRunner calls this function each time that it has made a node run, for example to let the
-    // oracles check the node.
+    // Called each time that a fault has made a node run, so that the oracles can check the node.
     std::function<void(Host&)> after_step;
   };
   explicit FaultRunner(Env env);
@@ -53,9 +52,9 @@ class FaultRunner {
   // Schedules the faults that begin at a fixed time. All other faults begin when their condition
   // becomes true.
   void schedule();
-  // These functions handle the events kFault, kFaultStep and kFaultEnd. begin() starts a fault, and
-  // end() ends it. step() is called again and again for a fault that acts repeatedly. `position` is
-  // the position of the fault in the plan.
+  // begin() starts the fault at this position of the plan, and end() ends it. If the fault acts
+  // repeatedly, step() is called for each repetition. The three functions handle the events kFault,
+  // kFaultStep and kFaultEnd.
   void begin(size_t position);
   void step(size_t position);
   void end(size_t position);
@@ -76,9 +75,9 @@ class FaultRunner {
 
   // Starts a node on the host, if the host is down and no active fault prevents the start.
   void start_node(Host& host);
-  // Call this when a node has gone down in the middle of its work, because its host crashed at a
-  // disk call or because the node stopped by itself. Records which faults caused this, and makes
-  // sure that the node will be restarted. Does nothing if `end` is kNone.
+  // Handles a node that has crashed at a disk call, or has stopped by itself. Records which faults
+  // caused this, and makes sure that the node will be restarted. Does nothing if `end` is kNone,
+  // which means that the node is still running.
   void after_node_end(Host& host, Host::End end);
 
   // For each FaultKind, the number of faults of this kind that had an effect.
@@ -98,8 +97,7 @@ class FaultRunner {
  private:
   // The state of one fault in the plan.
   struct Ongoing {
-    // True while the fault waits for its trigger, a condition in the plan. The fault begins when
-    // this condition becomes true.
+    // True while the fault is waiting for the condition that starts it, such as "node 2 leads".
     bool armed = false;
     bool begun = false;
     bool ended = false;
@@ -109,17 +107,16 @@ class FaultRunner {
     // For a fault that repeats its action every Fault::period_ms: how often it has acted so far.
     uint64_t step_count = 0;
     VirtualTime begun_at{};
-    // Some faults must wait for a matching disk call or message, for example to crash the host
-    // during a sync. For such a fault, this is true once it has found a match and acted on it.
+    // For a fault that waits for a certain disk call or message: true once that call or message has
+    // come and the fault has acted on it.
     bool hit = false;
-    // The kind of trace event (note) for which the fault waits. Empty if the beginning of the fault
-    // does not depend on trace events.
+    // The kind of trace event that triggers the fault, or nullopt if the fault has another trigger.
     std::optional<NoteKind> note;
     // The fault begins when the trace event `note` has happened this many more times.
     uint64_t notes_left = 0;
-    // The host that triggered the fault. For example, if the fault begins when a node becomes
-    // leader, this is the new leader's host. A plan refers to this host as SUBJECT. Empty if no
-    // single host triggered the fault. Host numbers start at 0.
+    // The number of the host that triggered the fault, if there is one. For example, if the fault
+    // waits for an election, this is the new leader's host. A plan can refer to this host as
+    // SUBJECT.
     std::optional<uint32_t> subject;
     // The hosts that the fault acts on. Set when the fault begins.
     std::vector<uint32_t> targets;
@@ -172,8 +169,8 @@ class FaultRunner {
   const Env env_;
   // The state of each fault, indexed by its position in the plan.
   std::vector<Ongoing> ongoing_;
-  // For each NoteKind, the number of faults that are waiting for a node to report this kind of
-  // trace event. see_note() uses it to skip the events that no fault waits for.
+  // For each kind of trace event: how many faults are waiting for it. This lets see_note() quickly
+  // skip events that no fault waits for.
   std::array<uint32_t, kNoteCount> awaited_{};
   // The number of faults that are waiting for the cluster to reach a certain state, such as "node 2
   // leads". While it is above 0, their conditions are checked after each event of the run.

@@ -30,9 +30,9 @@ void FaultRunner::schedule() {
   }
 }
 
-// Called when a node reports a trace event. A fault can wait for the Nth event of a certain kind.
-// This function counts the event for each fault that waits for it, and marks the fault as due if
-// this was the Nth.
+// Counts a trace event for the faults that are waiting for this kind of event. For example, a fault
+// may wait until the third leader is elected. When a fault has seen enough events, it is added to
+// due_, so that it will begin.
 void FaultRunner::count_note(const Host& host, NoteKind kind) {
   for (size_t position = 0; position < ongoing_.size(); ++position) {
     Ongoing& ongoing = ongoing_[position];
@@ -52,9 +52,9 @@ void FaultRunner::count_note(const Host& host, NoteKind kind) {
   }
 }
 
-// Checks the faults that are waiting for the cluster to reach a certain state, such as "node 2
-// leads". Marks a fault as due if its condition is now true, and cancels it if its deadline has
-// passed. Called after each event of the run while there are such faults.
+// Checks the faults that are waiting for a condition such as "node 2 leads". If the condition is
+// true now, adds the fault to due_, so that it will begin. If the fault's deadline has passed,
+// cancels the fault. Called after each event.
 void FaultRunner::check_conditions() {
   if (stopped_) return;
   for (size_t position = 0; position < ongoing_.size(); ++position) {
@@ -80,8 +80,8 @@ void FaultRunner::schedule_due() {
   }
 }
 
-// Called when a fault no longer waits for its condition, because the condition has become true or
-// the fault was given up.
+// Stops waiting for the condition that triggers this fault. Called when the condition has become
+// true, or when the fault is cancelled.
 void FaultRunner::disarm(size_t position) {
   Ongoing& ongoing = ongoing_[position];
   ongoing.armed = false;
@@ -92,8 +92,7 @@ void FaultRunner::disarm(size_t position) {
   }
 }
 
-// Gives up a fault: its condition has not become true in time, so the fault will not begin in this
-// run. `reason` is a text for the trace.
+// Cancels a fault whose condition has not become true in time. `reason` is a text for the trace.
 void FaultRunner::give_up(size_t position, const std::string& reason) {
   disarm(position);
   ++idle_count_;
@@ -104,9 +103,9 @@ void FaultRunner::give_up(size_t position, const std::string& reason) {
                                  trigger_text(fault.trigger()), reason));
 }
 
-// Returns true if the condition for which the fault waits is true now. If the condition is about
-// one host, such as the leader, stores this host in `subject`, so that the fault can act on it.
-// REQUIRES: the fault does not wait for a trace event. count_note() handles those faults.
+// Returns true if the condition that triggers this fault is met now. If the condition is about one
+// host, such as the leader, also stores this host in Ongoing::subject.
+// REQUIRES: the fault does not wait for a trace event (see count_note()).
 bool FaultRunner::holds(size_t position) {
   const Condition& condition = env_.plan[position].trigger().when();
   Ongoing& ongoing = ongoing_[position];
@@ -152,8 +151,8 @@ bool FaultRunner::holds_uncommitted(const Host& host, LogIndex index) const {
          env_.oracles.committed_index() < index;
 }
 
-// Chooses the `count` hosts that form one side of a network partition, and adds them to `found`.
-// They are the host `first`, and the other voters with the lowest numbers.
+// Adds `count` hosts to `found`, to form one side of a network partition. The function takes the
+// host `first`, and then other voters in the order of their numbers.
 void FaultRunner::add_side_of(const Host& first, size_t count, std::vector<uint32_t>& found) const {
   found.push_back(first.number());
   for (uint32_t number = 0; number < env_.hosts.size() && count > 1; ++number) {
@@ -173,8 +172,7 @@ bool FaultRunner::resolve(const Target& target, const Ongoing& ongoing,
     return true;
   }
   const Host* leads = leader_of(env_.hosts);
-  // If there is no leader, a fault that is aimed at the leader uses the running node with the
-  // highest term instead.
+  // If there is no leader, use the running node with the highest term in its place.
   const Host* acts_as_leader = leads == nullptr ? most_advanced_of(env_.hosts) : leads;
   std::vector<uint32_t> followers;
   for (const auto& host : env_.hosts) {

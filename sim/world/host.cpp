@@ -133,10 +133,11 @@ bool Host::on_disk(uint64_t operation) {
   return request_wake();
 }
 
-// Makes the node handle the input that has just arrived. If the parameter `grouping_us` is 0, the
-// node runs immediately. Otherwise it runs after a random delay of less than `grouping_us`, and
-// handles everything that has arrived by then. Returns true if the node ran immediately and is
-// still running.
+// Lets the node handle the input that has just arrived. The node runs at once if the parameter
+// `grouping_us` is 0. Otherwise, it runs after a random delay of up to `grouping_us`, so that more
+// input can collect.
+//
+// Returns true if the node ran at once and has not stopped or crashed.
 bool Host::request_wake() {
   if (crashing_ || !has_node()) return end_callback();
   const int64_t grouping_us = env_.params.raft().grouping_us();
@@ -161,8 +162,8 @@ bool Host::wake_node() {
 bool Host::end_callback() {
   if (state_ == State::kDown) return false;
   if (crashing_ || !has_node()) {
-    // crash() simulates a power loss, which may destroy unsynced writes. If the node has stopped by
-    // itself, only its process ends, so use kill(), which keeps these writes.
+    // A crash at a disk call is a power loss, which may destroy unsynced writes. If the node has
+    // stopped by itself, only its process ends, and these writes are kept.
     end_ = crashing_ ? End::kCrashPoint : End::kStopped;
     if (crashing_) {
       crash();
@@ -194,13 +195,13 @@ void Host::set_deadline(Time deadline) {
   rearm();
 }
 
-// Makes sure that a timer fires at or before the node's deadline. Nodes postpone their deadlines
-// often, and a new timer for each change would fill the event queue. So an earlier timer is kept.
-// When it fires too early, on_timer() just calls this function again.
+// Makes sure that a timer event is scheduled at or before the node's deadline. If an earlier event
+// exists, it is kept, and on_timer() calls this function again when it fires. Nodes postpone their
+// deadlines so often that a new event for each change would fill the queue.
 void Host::rearm() {
   if (deadline_ == kNever) return;
-  // Return early if the timer is already set for a time before the deadline. The check below would
-  // find this too, but it needs the slow division in first_at_or_after().
+  // Return early if the timer will already fire before the deadline. This is only an optimisation:
+  // it avoids the slow division in first_at_or_after().
   if (timer_at_ != VirtualTime::max() && local(timer_at_) < deadline_) return;
   const VirtualTime at = std::max(first_at_or_after(deadline_), env_.queue.now());
   if (at >= timer_at_) return;

@@ -77,8 +77,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Resumes a paused node. Events that arrived during the pause are now delivered in their original
   // order.
   void resume();
-  // Stops this host until the end of the run. Used in the last phase of a run, the liveness phase,
-  // in which the simulator tests whether the other hosts can still make progress without this one.
+  // Stops this host for the rest of the run. At the end of a run, the simulator uses this to test
+  // whether the other hosts can make progress without it.
   void freeze();
   // Sets the host's clock forward by `by`. The node's timer then expires earlier, because it uses
   // this clock.
@@ -111,34 +111,34 @@ class Host : public tally::Clock, private SimDiskHost {
   // Stores a copy of the disk's current content. The simulated fault OLD_COPY later replaces the
   // content of the disk with this copy, as if somebody had restored an old backup.
   void copy_disk() { copy_ = disk_.copy(); }
-  // Returns true if damage() has damaged the disk and the node has not recovered completely since
-  // then. The node has recovered when all of these conditions are met:
-  // - It was restarted after the damage, and is not under repair.
-  // - If the disk had lost a write, the node's log is as long as before.
-  // - If the whole data directory was lost, the group has given the new node a vote.
+  // Returns true if the disk was damaged and the node has not recovered yet. The node has recovered
+  // when all of the following are true:
+  // - It has restarted since the damage, and is not under repair.
+  // - If a write was lost, its log is as long as before.
+  // - If the whole data directory was lost, the new node has become a voter.
   bool is_damaged() const { return damage_shows_at_ != 0; }
   // Returns true if the fault NEW_DISK has replaced this host's data directory, and the new node
   // has no vote yet. Such a node does not count towards a quorum.
   virtual bool is_replaced() const { return false; }
-  // Returns the entry of this host's node in `members`, or null if there is none. The same id is
-  // not always enough for a match: after the host's disk was replaced, an entry from before that
-  // time belongs to the old node.
+  // Finds this host's node in `members`. Returns null if it is not listed. After the host's disk
+  // has been replaced, it runs a new node with the same id. A member that describes the old node is
+  // then not a match.
   virtual const Member* find_in(const Members& members) const { return members.find(id()); }
   // Returns true if a node runs here and is not under repair. Only such nodes can form a quorum.
   bool has_whole_node() const { return has_node() && !status().is_repairing; }
   // Says at which disk calls this host should crash. The arrays are indexed by DiskPoint: before a
   // write, after a write, before a sync, and after a sync.
   struct CrashPoints {
-    // For each DiskPoint: true if the host must crash the next time that its node reaches this
-    // point.
+    // For each of the four moments in DiskPoint, such as "before a sync": true if the host must
+    // crash the next time that this moment comes.
     std::array<bool, 4> next{};
     // Crashes that are planned in advance. For example, if the set for kBeforeSync is {3}, the host
     // crashes just before its third sync in the run. There is one set for each DiskPoint.
     std::array<std::set<uint64_t>, 4> ordinals;
   };
   void set_crash_points(CrashPoints&& points) { crash_points_ = std::move(points); }
-  // Returns how often this DiskPoint was reached on this host since the beginning of the run. A
-  // restart of the node does not reset the number.
+  // Returns how often this host has reached `point` in the whole run, across restarts. For
+  // kBeforeSync, for example, this is the number of syncs that were begun.
   uint64_t point_count(DiskPoint point) const { return point_counts_[static_cast<size_t>(point)]; }
   // Returns where this host's most recent crash at a disk call happened: before or after a write,
   // or before or after a sync.
@@ -146,7 +146,7 @@ class Host : public tally::Clock, private SimDiskHost {
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
   // Each of the following functions passes an event to the node. It returns true if the node has
-  // handled input and is still running. last_notes() then says what the node has done.
+  // run and has not stopped or crashed. last_notes() then says what the node has done.
 
   bool on_deliver(Packet&& packet);
   bool on_timer(uint64_t generation);
@@ -215,9 +215,9 @@ class Host : public tally::Clock, private SimDiskHost {
   virtual std::string sessions_text() const { return {}; }
   // Returns the notes (trace events) that the node reported when it last ran.
   virtual const std::vector<Note>& last_notes() const = 0;
-  // Returns a description of what the node did when it last ran. The trace prints it in a line of
-  // the form "causes -> description". `causes` says why the node ran, and is passed in so that the
-  // description can avoid repeating it.
+  // Describes, for the trace, what the node did when it last ran. The trace line has the form
+  // "causes -> description", where `causes` says why the node ran. The description need not repeat
+  // what is already in `causes`.
   virtual std::string step_text(const std::string& causes) const = 0;
 
   // Returns the current time on this host's own clock, which may be wrong.
@@ -248,12 +248,12 @@ class Host : public tally::Clock, private SimDiskHost {
   const HostEnv env_;
   SimDisk disk_;
   std::string refusal_;
-  // Not 0 from the moment when the disk is damaged until the node has recovered. A node notices
-  // damage only when it starts, so this holds the number of its first start after the damage (see
-  // start_count()). Until that start, the node may look healthy, but it has not recovered.
+  // A node notices damage to its disk only at its next start. This is the value that start_count()
+  // has at that start. Before it, the node may look healthy although it has not recovered. 0 if the
+  // disk is undamaged, or if the node has recovered.
   uint64_t damage_shows_at_ = 0;
-  // The copy of the disk that copy_disk() has made for the fault OLD_COPY. It is nullopt if there
-  // is no copy, or if the fault NEW_DISK has replaced the data directory since then.
+  // An old copy of the disk, which copy_disk() has made and the fault OLD_COPY will restore. The
+  // copy is discarded if the fault NEW_DISK replaces the data directory.
   std::optional<SimDisk::Files> copy_;
 
  private:
@@ -280,9 +280,9 @@ class Host : public tally::Clock, private SimDiskHost {
   Duration clock_offset_;
   State state_ = State::kDown;
   uint64_t start_count_ = 0;
-  // The seed for the disk's delays, the effects of crashes, the election timeouts and the delays of
-  // wake-ups. set_seed() can replace it during a run. Values that must stay fixed for the whole
-  // run, such as the ids of data directories, are computed from HostEnv::seed instead.
+  // The seed for the random behaviour of this host: disk delays, the effects of crashes, election
+  // timeouts and wake-up delays. set_seed() can replace it during a run. Values that must never
+  // change, such as the id of a data directory, use HostEnv::seed instead.
   uint64_t seed_;
 
   // The time at which the node's timer should expire, on this host's own clock.
@@ -305,9 +305,8 @@ class Host : public tally::Clock, private SimDiskHost {
   CrashPoints crash_points_;
   std::array<uint64_t, 4> point_counts_{};
   std::optional<DiskPoint> last_crash_point_;
-  // True if a crash at a disk call has been triggered, but the node is not destroyed yet. The
-  // node's own code has made that call and is still running, so the host must wait until this code
-  // returns.
+  // True if the host has crashed at a disk call, but the node's code that made this call is still
+  // running. The node can be destroyed only when this code has returned.
   bool crashing_ = false;
   End end_ = End::kNone;
 };
@@ -318,8 +317,8 @@ using Hosts = std::vector<std::unique_ptr<Host>>;
 // Returns the host of the current leader. If several nodes believe that they lead, returns the one
 // with the highest term. Returns null if no node leads.
 const Host* leader_of(const Hosts& hosts);
-// Returns the host whose node has the highest term, or null if no node runs. A fault that is aimed
-// at the leader acts on this host if there is no leader.
+// Returns the host whose node has the highest term, or null if no node runs. While there is no
+// leader, faults that are meant for the leader use this host instead.
 const Host* most_advanced_of(const Hosts& hosts);
 
 }  // namespace tally::sim

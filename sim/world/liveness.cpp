@@ -85,13 +85,13 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  // Check whether the undamaged nodes are enough to elect a leader. are_quorum() can say no
-  // although they are, because it also considers outdated lists of members, such as that of a
-  // removed node. are_able() covers this case.
+  // Check whether the undamaged nodes can elect a leader. are_quorum() alone is too strict, because
+  // it also uses outdated lists of members, such as the list of a removed node. So ask are_able()
+  // as well.
   if (env_.oracles.are_quorum(whole) || are_able()) {
-    // Expect no progress from nodes that are down or cannot be repaired. A node that has forgotten
-    // its vote can be repaired only if all other nodes are running and undamaged, because it needs
-    // an answer from each of them.
+    // Leave out the nodes that are down or cannot be repaired, because they cannot make progress.
+    // To be repaired, a node that has forgotten its vote needs an answer from every other node. So
+    // all others must be running and undamaged.
     const bool all = healed_.size() == env_.hosts.size() && whole.size() + 1 == env_.hosts.size();
     std::erase_if(healed_, [&](uint32_t number) {
       const Host& host = *env_.hosts[number];
@@ -127,9 +127,9 @@ void LivenessPhase::set_goal(Goal goal) {
   wait_for_work();
 }
 
-// Schedules the check at `deadline_`, and records how far the nodes have come, so that their later
-// progress can be measured. Log entries that are appended after this call are ignored, because new
-// requests would otherwise look like progress.
+// Schedules a check at `deadline_`, and records how far the nodes have come so far. From now on,
+// only work on log entries that already exist counts as progress. Otherwise, the retries of a
+// client would look like progress.
 void LivenessPhase::wait_for_work() {
   env_.queue.push(deadline_, EventKind::kPhase, 0);
   work_end_ = LogIndex(0);
@@ -180,10 +180,10 @@ void LivenessPhase::see_note(const Host& host, const Note& note) {
   piece = std::max(piece, note.a);
 }
 
-// Returns a number that grows as long as the nodes in healed_ are catching up. It is the sum of the
-// log entries that they have stored, committed and applied, and of the snapshot pieces that they
-// have received. Entries after work_end_ are left out. Otherwise, a client that repeats a request
-// in vain would look like progress.
+// Returns a number that grows while the nodes of this phase make progress. It counts the log
+// entries that they have stored, committed and applied, and the snapshot pieces that they have
+// received. Entries after work_end_ are left out, so that a client's useless retries do not look
+// like progress.
 uint64_t LivenessPhase::work_done() const {
   uint64_t done = 0;
   for (const uint32_t number : healed_) {
@@ -207,9 +207,9 @@ void LivenessPhase::after_event() {
   deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
 }
 
-// Returns the host of the current leader, or null if no node leads. If several nodes believe that
-// they lead, returns the one with the highest term. Hosts outside healed_ are ignored, because they
-// are frozen and may never learn that their node was replaced as leader.
+// Returns the host of the leader with the highest term, or null if no node leads. Hosts that are
+// left out of this phase are ignored, because their nodes no longer run and may wrongly believe
+// that they still lead.
 const Host* LivenessPhase::leader() const {
   const Host* found = nullptr;
   for (const uint32_t number : healed_) {
@@ -255,10 +255,13 @@ bool LivenessPhase::are_equal() const {
   });
 }
 
-// Returns true if Raft could elect a leader among the nodes in healed_. This needs a candidate that
-// can collect a quorum of votes. A node can vote for the candidate if it is undamaged, the links
-// between the two work in both directions, and its log is not more up to date than the candidate's.
-// If there is no such candidate, a lack of progress is not a violation.
+// Returns true if Raft could elect a leader among the nodes of this phase. If it could not, a lack
+// of progress is not a violation.
+//
+// Some candidate must be able to get the votes of a quorum. A node can vote for a candidate if:
+// - the node is undamaged,
+// - the two can reach each other, and
+// - the candidate's log is at least as up to date as the node's.
 bool LivenessPhase::are_able() const {
   for (const uint32_t candidate : healed_) {
     if (!env_.hosts[candidate]->has_whole_node()) continue;
@@ -281,10 +284,10 @@ bool LivenessPhase::are_able() const {
   return false;
 }
 
-// Returns true if the leader is busy with a backlog of new requests: it has committed entries
-// beyond work_end_, and still has more to commit. This happens when clients keep repeating their
-// last requests. The simulator's own test increment then has to wait behind them, although the
-// nodes are working.
+// Returns true if the leader is working through a backlog of requests: it has committed some new
+// entries (after work_end_), and more are waiting. A backlog builds up when clients keep repeating
+// their requests. It delays the simulator's test increment, although nothing is wrong with the
+// nodes.
 bool LivenessPhase::has_backlog() const {
   const Host* leads = leader();
   if (leads == nullptr) return false;
@@ -311,10 +314,9 @@ void LivenessPhase::on_deadline() {
   const bool has_stayed =
       leads != nullptr && leads->id() == leader_ && leads->status().term == leader_term_;
   if (has_better_voter()) {
-    // A voter has a higher priority than the leader and should take over, so a change of leader is
-    // no violation here. Keep waiting until the time limit for this change has passed. If the
-    // leader has already changed, all nodes must first agree again (kEqual), and then the new
-    // leader must stay in office (kStay).
+    // A voter with a higher priority should take over, so the leader is allowed to change. Keep
+    // waiting until the time limit for this handover. If it has already happened, wait until all
+    // nodes agree again (kEqual).
     if (env_.queue.now() < *equal_since_ + timeout_max() * kPriorityTimeouts) {
       return set_goal(has_stayed ? Goal::kStay : Goal::kEqual);
     }
@@ -337,9 +339,8 @@ void LivenessPhase::on_deadline() {
                                                  leads->status().term.value())));
 }
 
-// Returns true if the leader ought to hand leadership over, because a running, undamaged voter has
-// a higher priority. Otherwise, it must remain the leader. The leader's priority was recorded in
-// leader_priority_ when this check began (the goal kStay).
+// Returns true if a running, undamaged voter has a higher priority than the leader
+// (leader_priority_). The leader should then hand leadership over.
 bool LivenessPhase::has_better_voter() const {
   // A node that was removed from the group may still have an old list of members. So use the list
   // of the node that has applied most of the log.

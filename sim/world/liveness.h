@@ -52,12 +52,12 @@ class LivenessPhase {
   };
   explicit LivenessPhase(const Env& env);
 
-  // Begins the liveness phase. The nodes whose ids are in `healed` are repaired and reconnected,
-  // and must then make progress.
+  // Begins the liveness phase. The nodes whose ids are in `healed` are restarted or resumed if
+  // necessary, and must then make progress.
   // REQUIRES: FaultRunner::stop() and SimNetwork::heal() were called.
   void begin(const std::vector<int64_t>& healed);
-  // Call this for each note (trace event) that a node reports during the phase. If the node has
-  // received a part of a snapshot, this counts as progress.
+  // Call this for each trace event that a node reports during this phase. The phase uses these
+  // events to notice progress in sending a snapshot, and handovers of leadership.
   void see_note(const Host& host, const Note& note);
   // Call this after each event of the phase, to check whether the nodes have reached the current
   // goal or have at least made progress.
@@ -66,16 +66,15 @@ class LivenessPhase {
   // Decides whether the nodes have met the goal.
   void on_deadline();
 
-  // Returns true when this phase is over. Normally, the nodes have then reached all goals. The
-  // phase also ends if they miss a goal in a situation where Raft cannot elect a leader anyway (see
-  // is_excused()).
+  // Returns true when this phase is over: either the nodes have reached all goals, or they cannot
+  // reach them because no leader can be elected (see is_excused()).
   bool is_over() const { return goal_ == Goal::kNone; }
   // Returns true if the nodes made no progress, but Raft could not have elected a leader among them
   // anyway. In this case, the lack of progress is not a violation.
   bool is_excused() const { return excused_; }
-  // Returns the host in healed_ whose node has applied the most log entries. At the end of the run,
-  // the clients' answers are checked against the state of this node, because the other nodes may
-  // still lag behind.
+  // Among the hosts of this phase, returns the one whose node has applied the most log entries. The
+  // clients' answers are checked against this node's final state, because the other nodes may lag
+  // behind.
   const Host& most_applied() const;
 
  private:
@@ -103,36 +102,34 @@ class LivenessPhase {
   // True if the deadline was already extended because the leader had a backlog of requests (see
   // has_backlog()). This is allowed only once.
   bool has_waited_for_backlog_ = false;
-  // True if a handover of leadership happened right at the beginning of this phase. The leader is
-  // normally not allowed to change once all faults have ended. But such an early handover may still
-  // be a reaction to a fault, so one change of leader is then allowed.
+  // True if a handover of leadership happened at the very beginning of this phase. One change of
+  // leader is then allowed, because a fault that has just ended may have caused the handover.
   bool is_old_transfer_ = false;
   VirtualTime begun_at_{};
   // The hosts that take part in this phase, as sorted host numbers (counted from 0). The simulator
   // has reconnected and restarted them, and their nodes must make progress.
   std::vector<uint32_t> healed_;
-  // The nodes must make progress by this time, and each time they do, it is moved later. While the
-  // phase checks that the leader stays in office (Goal::kStay), this is instead the time at which
-  // that check ends.
+  // The nodes must make progress by this time. Whenever they do, the deadline is moved later. For
+  // Goal::kStay, it is instead the time until which the leader must stay in office.
   VirtualTime deadline_{};
-  // The end of the longest log among the healed nodes, at the time when they were given their
-  // current goal. Work on later entries is not treated as progress. Otherwise, a stuck cluster
-  // would seem to make progress, because each retry of a client adds a new entry.
+  // The highest log index that any node of this phase had when the current goal was set. Only work
+  // on entries up to this index counts as progress. Each retry of a client adds an entry, so even a
+  // stuck cluster would otherwise seem to make progress.
   LogIndex work_end_;
   // The highest result of work_done() so far. If work_done() returns a higher number, the nodes
   // have made progress.
   uint64_t work_done_ = 0;
-  // For each host: the highest number of a snapshot piece that its node has received. A snapshot is
-  // sent in pieces, and each new one counts as progress.
+  // A snapshot is sent in numbered pieces, and receiving a new piece counts as progress. For each
+  // host, this is the highest piece number that its node has received.
   std::vector<uint64_t> pieces_;
-  // The leader that must now stay in office (Goal::kStay), with its term and its priority. At the
-  // deadline, on_deadline() checks that the same node still leads in the same term.
+  // The leader that must now stay in office, with its term and its priority. At the deadline, the
+  // same node must still lead in the same term.
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // When the nodes in healed_ first had the same log and the same state, or nullopt if this has not
-  // happened yet. The voter with the highest priority must become the leader within a fixed time
-  // after this moment.
+  // When the nodes of this phase first had the same log and the same state, or nullopt if they
+  // never had. From then on, the voter with the highest priority has a limited time to become the
+  // leader.
   std::optional<VirtualTime> equal_since_;
 };
 

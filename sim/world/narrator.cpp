@@ -13,14 +13,14 @@ namespace {
 
 // Returns what a successful answer contains.
 std::string value_in(const ClientResponse& response, const Workload& workload) {
-  // `reply` is the state machine's answer. It is empty if the client has asked for a new session or
-  // for a read index. In these cases, the answer is the log index in the response.
+  // `reply` is empty if the client has asked for a new session or for a read index. The answer to
+  // these two requests is a log index.
   if (response.reply.empty()) return fmt::format("{}", response.index.value());
   return workload.reply_text(response.reply);
 }
 
-// Returns true for a client's request and for an answer to a client, even if a node forwards it to
-// another node.
+// Returns true if the message is a client's request or an answer to one. This includes requests and
+// answers that nodes forward to each other.
 bool is_of_client(const Message& message) {
   return std::holds_alternative<ClientRequest>(message) ||
          std::holds_alternative<ClientResponse>(message);
@@ -218,11 +218,11 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   if (const auto* request = std::get_if<ClientRequest>(&packet.message)) {
     const std::string text = request_text(*request, workload_);
     requests_[{packet.from.value(), request->request_id}] = text;
-    // A request that comes from a node is a forwarded one. It needs no line here, because step()
-    // already writes one about the forwarding.
+    // If the sender is a node, it is only forwarding a client's request. Write no line here,
+    // because step() already reports the forwarding.
     if (!is_client(packet.from)) return;
-    // The lowest bits of a request id contain the number of the attempt, counted from 1. If it is
-    // greater than 1, the client sends the same request again.
+    // The lowest bits of a request id count the client's attempts, beginning with 1. A higher
+    // number means that this request is a retry.
     const bool again = (request->request_id & ((uint64_t{1} << kAttemptBits) - 1)) > 1;
     line(at, endpoint_text(packet.from),
          fmt::format("asks {}{}: {}", to, again ? " again" : "", text));
@@ -237,8 +237,8 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
   // Record whether the node has answered a read from its own state, so that the trace can say so.
-  // The alternative is that the node has only passed on the leader's answer. In that case, `causes`
-  // already mentions the arrival of that answer, with the words "to <request>".
+  // If the node has only passed on the leader's answer, `causes` already lists that answer, with
+  // the words "to <request>".
   node.read |=
       request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
 }

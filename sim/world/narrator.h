@@ -48,54 +48,56 @@ class Narrator {
   // run. If the node handles several inputs together, all their causes are listed.
   // REQUIRES: on()
 
-  // Call this when the node has received a message. If the message was delayed unusually long,
-  // `late_by` is the time since it was sent, and otherwise 0.
+  // Call this when the node has received a message. `late_by` is normally 0. For an unusually late
+  // message, it is the time that the message has spent in the network.
   void cause_message(const Host& host, const Packet& packet, Duration late_by);
   // Records for the trace why the node is about to run. `text` describes the reason. If the reason
   // is a message, call cause_message() instead.
   void cause(const Host& host, std::string text);
-  // Call this when the node wakes up to handle its input. Records "wakes up" as the reason why the
-  // node runs, unless another reason, such as a message, is already recorded.
+  // Call this when the node wakes up to handle its input. If the trace has no other reason why the
+  // node runs, such as a message, it will say "wakes up".
   void cause_wake(const Host& host);
-  // Discards the recorded causes, because the host's node went down before it could run.
+  // Discards the recorded reasons why the host's node was about to run. Call this if the node went
+  // down before it could run.
   void forget_causes(const Host& host);
   // Call this when the node has run. Writes the line "causes -> effects", which says why the node
   // ran and what it did. If the node did nothing worth reporting, the line is written only if
   // `always` is true.
   void step(VirtualTime at, const Host& host, bool always);
-  // Writes the trace line for a failed CHECK. Call this instead of step(), which is never reached
-  // if a CHECK fails while a node is running. `why` is the message of the CHECK.
+  // Writes the trace line for a failed CHECK, whose message is `why`. Call this instead of step(),
+  // because the failure keeps the node from finishing its step.
   void step_fails(VirtualTime at, const std::string& why);
   // Call this at the end of each event, when no node's code is running any more. If a CHECK fails
   // later, the trace then does not blame the node that ran last.
   void end_event() { acting_ = kNobody; }
 
-  // Call this when a node or client has sent a message. A client's request gets its own line in the
-  // trace. A node's successful answer is added to the line that step() writes about that node. This
-  // function reports no other messages, not even requests that a node forwards.
+  // Call this when a node or client has sent a message. Only two kinds of messages appear in the
+  // trace:
+  // - A request from a client gets its own line.
+  // - A successful answer from a node is added to the next line about that node.
   void sent(VirtualTime at, const Packet& packet);
-  // Call this for every message when it has arrived or was lost. Writes no line, but adds the
-  // message to the Story, which records the whole run.
+  // Call this for every message that has arrived or was lost. The message is recorded in the Story,
+  // but gets no line in the trace.
   void message_ends(VirtualTime at, const Packet& packet, MessageType type, VirtualTime sent_at,
                     MessageFate fate);
-  // Call this when a message was lost at the moment of sending. `by_chance` is true if random loss
-  // dropped the message, and false if its link is cut.
+  // Call this when a message was lost at the moment of sending. `by_chance` is false if its link is
+  // cut, and true for other causes, such as a random loss.
   void lost(VirtualTime at, const Packet& packet, bool by_chance);
   // Call this when a message was lost on its way, because its link was cut or reset after the
   // message had been sent.
   void lost_under_way(VirtualTime at, const Packet& packet);
-  // Call this when a message has arrived, but the receiver would have refused the sender's
-  // connection (see Cluster::admit()). The node never sees such a message.
+  // Call this when a message has arrived but is discarded, because one of the two nodes does not
+  // accept the other as a member (see Cluster::admit()).
   void ignored(VirtualTime at, const Packet& packet);
-  // Call this when a client has received an answer. If the answer was delayed unusually long,
-  // `late_by` is the time since it was sent, and otherwise 0.
+  // Call this when a client has received an answer. `late_by` is normally 0. For an unusually late
+  // answer, it is the time that the answer has spent in the network.
   void client_receives(VirtualTime at, const Packet& packet, Duration late_by);
 
   // Writes one line to the trace.
-  // - `who` is what the line is about, such as "fault", "phase" or "client 0".
-  // - Set `noise` if the line reports a message that the network has lost at random. `tallysim
-  //   explain` treats such a loss like a fault.
-  // - If the line reports trace events of a node, `notes` lists their kinds.
+  // - `who` is the subject of the line, such as "fault", "phase" or "client 0".
+  // - `noise` is true if the line reports a message that was lost at random. `tallysim explain`
+  //   treats such a loss like a fault.
+  // - `notes` lists the kinds of the node's trace events that the line reports, if any.
   void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
             std::vector<NoteKind> notes = {});
 
@@ -105,14 +107,14 @@ class Narrator {
   // step() then writes the line and clears them.
   struct Pending {
     std::string causes;
-    // What happened to the messages that the node has sent, as text: its answers to requests, and
-    // the messages that the network has lost.
+    // The part of the trace line that lists the answers that the node has sent, and those of its
+    // messages that were lost.
     std::string effects;
     // True if the network has dropped one of the node's messages at random. A message that is lost
     // because its link is cut does not set this flag.
     bool noise = false;
-    // True if the node has answered a read from its own state, rather than passing on the leader's
-    // answer.
+    // True if the node has answered a read from its own state. False if it has only passed on the
+    // leader's answer.
     bool read = false;
   };
 

@@ -42,8 +42,8 @@ struct Violation {
   uint64_t event = 0;
   // The client operations that are involved in the violation, as positions in the history.
   std::vector<size_t> operations = {};
-  // The client requests that are involved in the violation. Used instead of `operations` if the
-  // state machine is not the counters, because only the counters have a history.
+  // The client requests that are involved in the violation. Runs that use the counter state machine
+  // fill in `operations` instead, because they have a history to refer to.
   std::vector<InvolvedRequest> requests = {};
   // The index of the log entry that the violation is about, or 0 if it is not about a single entry.
   LogIndex entry = {};
@@ -66,12 +66,11 @@ class Oracles {
 
   // The first violation of the run, or nullopt if there is none.
   const std::optional<Violation>& violation() const { return violation_; }
-  // Reports a violation. Only the first one is stored. Other parts of the simulator, such as the
-  // checker of client histories, also report their violations here.
+  // Reports a violation. Only the first one of a run is stored. Other parts of the simulator, such
+  // as the checker of client histories, use this function too.
   //
-  // The attribute `cold` tells the compiler that calls are rare, so it keeps the code that builds
-  // the messages apart from the checks. The checks then fit better into the CPU cache and run
-  // faster.
+  // The attribute `cold` makes the checks faster: the compiler moves the code that reports
+  // violations out of their way.
   [[gnu::cold]] void violate(std::string_view oracle, std::string_view clause, std::string message,
                              std::vector<size_t> operations = {},
                              std::vector<InvolvedRequest> requests = {}, LogIndex entry = {});
@@ -84,9 +83,8 @@ class Oracles {
 
   // Returns the highest log index that any node has committed.
   virtual LogIndex committed_index() const = 0;
-  // Returns true if all nodes agree that the nodes in `ids` form a quorum. Each node judges by its
-  // own list of members, and these lists can differ during a membership change. Nodes that have no
-  // list yet are ignored.
+  // Returns true if the nodes in `ids` form a quorum in every node's list of members. These lists
+  // can differ during a membership change. Nodes that have no list yet are ignored.
   virtual bool are_quorum(const std::vector<NodeId>& ids) const = 0;
   virtual MemberChanges member_changes() const { return {}; }
   // Call this when a fault has set the clock of one host forward by `by`. The time in the log

@@ -11,9 +11,9 @@
 namespace tally::sim {
 namespace {
 
-// The kinds of random choices that a client makes. For example, kThink is the length of the pause
-// before an operation. The kind is an argument of draw() (core/draw.h), so that each kind gets its
-// own random numbers. The values that are skipped here are used in sim/workload/.
+// The kinds of random choices that a client makes. For example, kThink chooses the pause before an
+// operation. Each kind gets its own random numbers, because its value is passed to draw()
+// (core/draw.h). sim/workload/ uses the values that are missing here.
 enum Aspect : uint64_t {
   kThink = 1,
   kKind = 2,
@@ -221,10 +221,9 @@ Bytes SimClients::command_of(const Lane& lane) const {
   return Bytes::passing(work_.request(lane.id, lane.operation));
 }
 
-// Creates the request for the current operation of `lane`. The request carries either a sequence
-// number or a random key, so that the cluster can recognise it if it is sent again.
-// ClientOperation::manner() chooses between the two. If the system has no sessions, the request
-// always gets a key.
+// Creates the request for the command that `lane` is executing. The request gets a sequence number,
+// so that the nodes can recognise it if it is sent again. It gets a random idempotency key instead
+// if the operation asks for one, or if the nodes have no sessions.
 // REQUIRES: the operation is a command.
 Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   Client::Execute execute{command_of(lane)};
@@ -248,9 +247,8 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
 }
 
 // Simulates an attacker who tries to use the client's session. The attacker sends a command with
-// the right session number and the next sequence number, but a wrong secret. The cluster must
-// reject this forged command. If the cluster executes it, the workload can detect the bug, because
-// no recorded operation of a client explains the command's effect.
+// the right session number and sequence number, but a wrong secret. The nodes must reject it. If
+// they execute it, the workload sees an effect that no client has asked for, and reports the bug.
 void SimClients::guess_session(uint32_t number, const Lane& lane) {
   const ExecuteRequest& newest = clients_[number].newest;
   ExecuteRequest guess = newest;
@@ -268,10 +266,10 @@ Bits128 SimClients::session_secret(const Lane& lane) const {
 }
 
 // Simulates a client that sends a command to a random node, and restarts before the answer arrives.
-// After the restart, resume() sends the command again or asks for its outcome.
+// resume() continues the operation after the restart.
 //
-// Half of the restarts take no time. The old and the new request then reach the cluster almost
-// together, often at different nodes.
+// In half of the cases, the restart is instant. This tests what happens when the requests from
+// before and after the restart arrive almost together, often at different nodes.
 void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
   SimClient& client = clients_[number];
   Lane& lane = client.lanes[lane_number];
@@ -341,9 +339,8 @@ void SimClients::begin_probe() {
 void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   SimClient& client = clients_[number];
   const auto& response = std::get<ClientResponse>(envelope.message);
-  // The last client (the prober) tests whether the nodes can still commit entries. A rejection
-  // proves this as well as a success does, because the nodes reject a command only after they have
-  // committed it.
+  // The last client tests whether the nodes can still commit entries. A rejected command also
+  // passes this test, because the nodes commit a command before they reject it.
   const bool prober = number + 1 == clients_.size();
   const bool decided = response.outcome == Outcome::kOk || response.outcome == Outcome::kRejected;
   if (prober && decided) probe_done_ = true;
@@ -353,10 +350,9 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   flush(number);
 }
 
-// Called when a node has told `client` that a session has expired. Passes the session on to the
-// oracles, which check that it was really closed at log index `index`. The client may already have
-// dropped its session because of the answer, so the caller passes the previous one as
-// `own_session`.
+// Called when a node has told `client` that its session has expired. Lets the oracles check that
+// the session was really closed at the log index `index`. `own_session` is the session that the
+// client had before it got this answer.
 void SimClients::check_expired(SimClient& client, const SessionId& own_session, LogIndex index) {
   const auto& sends = client.client->sends();
   const bool left = std::any_of(sends.begin(), sends.end(), [](const Client::Send& send) {
@@ -444,9 +440,9 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (!has_sessions_ && !probe_done_) {
-        // This client tests at the end of the run whether the nodes work again, and its request has
-        // not succeeded. Try again with a new command. Repeating the old one is not safe, because
-        // these nodes have no sessions and could execute it twice.
+        // This is the client that tests the nodes at the end of the run, and its command has not
+        // succeeded. Try again with a new command, because nodes without sessions could execute a
+        // repeated one twice.
         begin_probe();
       }
     }
@@ -459,9 +455,9 @@ void SimClients::flush(uint32_t number) {
   queue_.push(at, EventKind::kClientTimer, number, ++client.timer_generation);
 }
 
-// If a command with an idempotency key (ClientOperation::KEYED) has ended with an unknown outcome,
-// asks the cluster whether it was executed. The client asks at most once for each command. Returns
-// true if it has asked now.
+// Asks the nodes whether a command was executed, if the command has ended with an unknown outcome.
+// The client does this only for commands with an idempotency key (ClientOperation::KEYED), and only
+// once. Returns true if it has asked.
 bool SimClients::ask_outcome(const Client::Done& done, SimClient& client, Lane& lane) {
   const bool asks = lane.operation.manner() == ClientOperation::KEYED && !lane.sent_before &&
                     done.outcome == Outcome::kUnknown;
@@ -472,8 +468,8 @@ bool SimClients::ask_outcome(const Client::Done& done, SimClient& client, Lane& 
   return true;
 }
 
-// Returns how the operation has ended, as far as this is known without reading the state machine's
-// reply.
+// Returns whether the operation succeeded, was rejected, failed, or has an unknown outcome. The
+// content of the state machine's reply is not examined.
 Operation::Status SimClients::status_of(const Client::Done& done) {
   switch (done.outcome) {
     case Outcome::kOk: return Operation::Status::kOk;
@@ -504,9 +500,9 @@ void SimClients::record(Client::Done& done, Lane& lane) {
   const std::optional<Time> first_sent_at = sent_before ? sent_before : done.first_sent_at;
   // The client never sent a request for this operation, so there is nothing to judge.
   if (!first_sent_at) return count(Operation::Status::kFailed);
-  // The client may have sent this command earlier, and has now repeated it or asked for its
-  // outcome. If this second request was not applied, or its answer was "expired", the first one may
-  // still have been executed. The outcome must then be recorded as unknown.
+  // If this was the client's second request for the command, a failure proves nothing: the first
+  // request may still have been executed. So record the outcome as unknown if the second request
+  // was not applied, or got the answer "expired".
   const bool undecided =
       sent_before && (done.outcome == Outcome::kNotApplied || done.reason == Reason::kExpired);
   count(work_.record(lane.id, lane.operation,

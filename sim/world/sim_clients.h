@@ -25,10 +25,9 @@ namespace tally::sim {
 
 class Oracles;
 
-// The maximum number of operations that one client can have in flight. A client has this many
-// lanes, and each lane runs one operation at a time. Lanes are numbered across all clients: client
-// 0 has the lanes 1 to 16, client 1 has 17 to 32, and so on. In a recorded history, each lane
-// appears as a separate client with the lane's number.
+// The maximum number of operations that one client can have in flight. Each of them runs in its own
+// lane. Client 0 may use the lanes 1 to 16, client 1 the lanes 17 to 32, and so on. A recorded
+// history shows each lane as a separate client.
 inline constexpr uint64_t kLanesPerClient = 16;
 // Returns the client that owns the lane with this number: client 0 for the lanes 1 to 16, client 1
 // for the lanes 17 to 32, and so on.
@@ -70,9 +69,8 @@ class SimClients {
   // Call this when a client has sent a request to a node that is down. After a short delay, the
   // client notices that its connection is broken.
   void on_refused(uint32_t client, NodeId node);
-  // Begins the client's next operation in `lane`. A client has one lane for each operation that it
-  // can have in flight. If the client has restarted in the middle of an operation, this function
-  // continues that operation instead.
+  // Begins the client's next operation in `lane`. If a restart of the client has interrupted the
+  // lane's current operation, continues that operation instead.
   void on_operation(uint32_t client, uint64_t lane);
   // Call this when a client's timer event arrives. Returns true if the client's deadline has come,
   // and the caller must then call on_timer(). Returns false in two cases:
@@ -81,9 +79,9 @@ class SimClients {
   bool take_timer(uint32_t client, uint64_t generation);
   void on_timer(uint32_t client);
 
-  // Call this when a node goes down. A random choice decides for each client whether it soon
-  // notices that its connection is broken, or only when its request times out. `crash_number` must
-  // be different each time that a node goes down, because the random numbers are computed from it.
+  // Call this when a node goes down. Some clients, chosen at random, soon notice that their
+  // connection is broken. The others must wait until their requests time out. Pass a different
+  // `crash_number` each time, so that the random choice differs, too.
   void on_node_down(NodeId node, uint64_t crash_number);
 
   // Call this after the run. Operations that have no answer yet are recorded with an unknown
@@ -100,8 +98,8 @@ class SimClients {
     uint64_t total() const { return ok + unknown + rejected + failed; }
   };
   const Counts& counts() const { return counts_; }
-  // Returns all operations that have begun, in the order in which they began. If another run gets
-  // this list as `given`, its clients execute the same operations.
+  // Returns all operations that have begun, oldest first. To repeat them in another run, pass this
+  // list to the constructor as `given`.
   std::vector<ClientOperation> begun() const;
   // The number of clients, including the prober.
   uint32_t client_count() const { return static_cast<uint32_t>(clients_.size()); }
@@ -115,18 +113,17 @@ class SimClients {
     // True while `operation` is in flight.
     bool open = false;
     ClientOperation operation;
-    // A random id for the current command. The cluster uses it to recognise a repeated request, so
-    // that it executes the command only once. Only commands without a sequence number need this id:
-    // those sent as ClientOperation::KEYED or ASKED, and all commands if the nodes have no
-    // sessions.
+    // The idempotency key of the current command: a random id by which the nodes recognise a
+    // repeated request. It is used instead of a sequence number for ClientOperation::KEYED and
+    // ASKED, and whenever the nodes have no sessions.
     Client::Execute::Keyed key;
-    // The session and the sequence number with which the command was sent. The client keeps them so
-    // that it can repeat the command after a restart. Used only for ClientOperation::RESUMED. The
-    // sequence number is 0 until the session is open.
+    // The session and the sequence number of the current command, so that the client can repeat it
+    // after a restart (ClientOperation::RESUMED). The sequence number is 0 until the session is
+    // open.
     Client::Execute::Numbered numbered;
-    // When the client first sent this command. Set only if the client later sends a separate
-    // request that repeats the command or asks for its outcome. In the history, the operation must
-    // then begin at this time, and not with the later request.
+    // When the client first sent the command, if it follows it with a second request that repeats
+    // the command or asks for its outcome. The history needs this time, because the first request
+    // may already have been executed.
     std::optional<Time> sent_before;
     // The operations that the client should execute in this lane, one after the other. Empty if
     // they are chosen at random.
@@ -139,12 +136,13 @@ class SimClients {
     // can make a deliberate mistake: send a different command with the same sequence number
     // (ClientOperation::REUSED).
     ExecuteRequest newest;
-    // True if the client has already reused the sequence number of `newest` for another command
-    // (ClientOperation::REUSED). It does so only once for each request.
+    // True if the client has already sent a different command with the sequence number of `newest`.
+    // This is a deliberate mistake (ClientOperation::REUSED), which the client makes at most once
+    // per sequence number.
     bool newest_reused = false;
-    // The session that the client remembers across a restart, or a session with the number 0 if
-    // none is open. Used only for ClientOperation::RESUMED, in which the client sends a request,
-    // restarts before the answer arrives, and continues in the same session.
+    // The session that the client keeps using after a restart. Its number is 0 if no such session
+    // is open. Used only for ClientOperation::RESUMED, in which the client restarts while it is
+    // waiting for an answer.
     SessionId kept_session;
     // The sequence number for the next request in `kept_session`. Like the session, this number
     // survives a restart of the client.
@@ -153,8 +151,8 @@ class SimClients {
     VirtualTime timer_at = VirtualTime::max();
     // The number of the newest timer event. Older timer events are ignored when they arrive.
     uint64_t timer_generation = 0;
-    // One element for each node. True if the client's connection to this node is broken, and an
-    // event is scheduled in which the client will notice this.
+    // For each node: true if the client's connection to it is broken, but the client has not
+    // noticed yet. The event in which it will notice is already scheduled.
     std::vector<bool> breaking;
   };
   struct Begun {
@@ -172,9 +170,9 @@ class SimClients {
   Bytes command_of(const Lane& lane) const;
   Client::Execute as_request(SimClient& client, Lane& lane);
   void guess_session(uint32_t client, const Lane& lane);
-  // Returns true if this operation is still opening its session, and has not sent its command yet.
-  // Only operations of the kind ClientOperation::RESUMED open a session explicitly, because their
-  // client must remember the session across a restart.
+  // Returns true if the lane's operation is still waiting for a session, and has not sent its
+  // command yet. This applies only to ClientOperation::RESUMED, in which the client opens a session
+  // first, so that it can reuse the session after a restart.
   static bool opens_session(const Lane& lane) {
     return lane.operation.manner() == ClientOperation::RESUMED && lane.numbered.sequence == 0;
   }

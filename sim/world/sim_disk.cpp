@@ -10,9 +10,8 @@
 namespace tally::sim {
 namespace {
 
-// The lowest 16 bits of a disk call's id are the call's position in SimDisk::ops_. This position
-// can be used again for a later call, so the other bits contain a sequence number that makes the id
-// unique.
+// The id of a disk call has two parts. The lowest 16 bits are the call's position in SimDisk::ops_.
+// The other bits are a sequence number, which keeps the id unique when the position is reused.
 constexpr uint64_t kSlotBits = 16;
 constexpr uint64_t kSlotMask = (uint64_t{1} << kSlotBits) - 1;
 
@@ -26,9 +25,9 @@ void SimDisk::set_client(DiskClient* client) { client_ = client; }
 
 // ---- Files and names ----
 
-// Returns the FNV-1a hash of a file name, which is an input to all random choices about the file.
-// The hash is implemented here because a library could change its hash function, and the same seed
-// would then give a different run.
+// Returns the FNV-1a hash of a file name. The disk uses it to compute the random numbers for this
+// file. A library's hash function is not used, because it could change, and the same seed would
+// then give a different run.
 uint64_t SimDisk::hash_name(std::string_view name) {
   uint64_t hash = 0xcbf29ce484222325ULL;
   for (const char byte : name) {
@@ -60,9 +59,8 @@ uint32_t SimDisk::take_file(std::string_view name) {
   return slot;
 }
 
-// Frees the memory of deleted files. A file is freed only when nothing refers to it any more: no
-// name in the current or the durable directory, no unsynced change of the directory, and no call in
-// flight.
+// Frees the memory of deleted files. A file is kept as long as a disk call is using it, or as long
+// as a power loss could bring it back.
 void SimDisk::free_unreferenced_files() {
   if (!names_dropped_) return;
   names_dropped_ = false;
@@ -122,9 +120,9 @@ void SimDisk::add_name_change(DiskCall call, std::string_view name, std::string_
   name_changes_.push_back(std::move(change));
 }
 
-// Returns how many changes of the directory a sync would make durable if it began now. A change is
-// the creation, renaming or removal of a file, and a sync covers it only if it has completed.
-// Changes complete in order, so these are the first elements of name_changes_.
+// Returns how many of the unsynced changes of the directory have completed. A sync that begins now
+// makes only these changes durable. They are at the front of name_changes_, because changes
+// complete in order.
 size_t SimDisk::completed_names() const {
   size_t count = 0;
   while (count < name_changes_.size() && name_changes_[count].completed) ++count;
@@ -206,12 +204,11 @@ uint64_t SimDisk::free_bytes() {
 
 // ---- Asynchronous calls, whose completion is reported later ----
 
-// Gives faults a chance to crash the host, or to make the disk call fail by setting `status` to an
-// error. Every asynchronous call except start_read() begins with this function. Returns false if
-// the host has crashed, in which case the disk call must not be executed.
+// Begins a write, a sync or another call that changes the disk. At this point, a fault may crash
+// the host, or make the call fail by setting `status`. Returns false if the host has crashed, and
+// the call must then not be executed.
 //
-// `slot` is the file's position in files_. It is kNone if the file does not exist, or if the call
-// is on the directory.
+// `slot` is the file's position in files_, or kNone for a missing file or a call on the directory.
 bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskStatus& status) {
   if (frozen_) return false;
   host_.disk_point(is_sync(call) ? DiskPoint::kBeforeSync : DiskPoint::kBeforeWrite, name);
@@ -332,9 +329,9 @@ void SimDisk::sync(std::string_view name, DiskToken token) {
   enqueue(DiskCall::kSync, slot, token, status, covered);
 }
 
-// Adds a write or truncation to the file's list of unsynced calls, which a power loss can undo.
-// REQUIRES: begin() has just assigned a number to this call, and the new content is at the end of
-// dirty_data.
+// Adds a write or truncation to the file's list of unsynced calls.
+// REQUIRES: begin() was just called for this write or truncation, and its data was appended to
+// file.dirty_data.
 void SimDisk::add_dirty(File& file, uint64_t offset, uint64_t bytes, uint64_t size_after,
                         bool is_write) {
   Dirty dirty;

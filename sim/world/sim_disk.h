@@ -72,9 +72,9 @@ namespace tally::sim {
 
 inline constexpr uint64_t kSectorBytes = 512;
 
-// The moments during a disk call at which the simulator can crash the host. Creating, truncating,
-// renaming and removing a file count as writes, and sync_directory counts as a sync. A host cannot
-// be made to crash during a read.
+// The moments at which the simulator can crash the host during a disk call. Here, "write" also
+// stands for creating, truncating, renaming and removing a file, and "sync" also stands for
+// sync_directory. Reads have no such moments.
 enum class DiskPoint : uint8_t {
   // The node has called write(), but nothing has been written yet.
   kBeforeWrite,
@@ -107,25 +107,21 @@ enum class DiskCall : uint8_t {
   kRead,
 };
 
-// The kinds of random choices that the simulated disk makes. The disk gets each random number from
-// SimDiskHost::disk_draw(), which computes it from its arguments. Different choices must therefore
-// pass different arguments. For each kind, the comment below says what the disk passes as `ordinal`
-// and `key`.
+// The kinds of random choices that the simulated disk makes. Each random number comes from
+// SimDiskHost::disk_draw(), which always gives the same result for the same arguments. So each
+// choice identifies itself by its kind and two numbers, `ordinal` and `key`.
 enum class DiskAspect : uint8_t {
-  // How long a disk call takes. The random number depends on the call's sequence number, which is
-  // passed to disk_draw() as `ordinal`. Each file numbers its calls separately, and so does the
-  // directory. The argument `key` is 0.
+  // How long a disk call takes. disk_draw() gets 0 as `key`, and the number of the call as
+  // `ordinal`. Calls are numbered separately for each file, and for the directory.
   kLatency,
-  // The random choice of how many unsynced changes to one sector survive a crash. For this choice,
-  // `key` is the number of the sector, and `ordinal` is the number of the first disk call that
-  // changed the file and was not synced.
+  // How many of the unsynced changes to one sector survive a crash. disk_draw() gets the number of
+  // the sector as `key`, and the number of the file's first unsynced call as `ordinal`.
   kCrashSector,
-  // The random choice of a file's size after a crash. In the call of disk_draw(), `ordinal` is the
-  // number of the file's first unsynced write or truncation, and `key` is 0.
+  // Which size a file has after a crash. disk_draw() gets 0 as `key`, and the number of the file's
+  // first unsynced call as `ordinal`.
   kCrashSize,
-  // Chooses how many of the unsynced creations, renamings and removals of files survive a crash.
-  // For this choice, disk_draw() gets the number of the first such unsynced change as `ordinal`,
-  // and 0 as `key`.
+  // How many of the unsynced changes to the directory survive a crash. disk_draw() gets 0 as `key`,
+  // and the number of the first such change as `ordinal`.
   kCrashNames,
 };
 
@@ -134,28 +130,25 @@ enum class DiskAspect : uint8_t {
 class SimDiskHost {
  public:
   virtual ~SimDiskHost() = default;
-  // When the disk calls this function, the host must schedule a call of SimDisk::complete(op_id)
-  // after `delay` of virtual time.
+  // Asks the host to call SimDisk::complete(op_id) after `delay` of virtual time.
   virtual void disk_schedule(uint64_t op_id, Duration delay) = 0;
-  // Returns 64 uniformly random bits for one random choice of the disk. The arguments identify the
-  // choice (see DiskAspect): on the same host and with the same seed, the same arguments give the
-  // same bits. `file_key` is a hash of the file's current name, or 0 for the directory.
+  // Returns 64 random bits for one choice that the disk makes (see DiskAspect). The same arguments
+  // always give the same bits, as long as the host and the seed are the same. `file_key` is a hash
+  // of the file's name, or 0 for the directory.
   virtual uint64_t disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect,
                              uint64_t key) = 0;
-  // Lets the host crash at an exact moment, by calling freeze(). The disk calls this function twice
-  // for a disk call:
-  // - Just before executing it. After a crash here, the disk call is never executed.
-  // - Just after completing it. After a crash here, the node never learns the result.
+  // Called just before the disk executes a call, and again just after the call has completed. The
+  // host can crash at these moments, by calling freeze(). In the first case, the call is never
+  // executed. In the second, the node never learns the result.
   //
-  // `file` is empty for sync_directory. It is also empty after a file was created, renamed or
-  // removed.
+  // `file` is empty for sync_directory, and after a file was created, renamed or removed.
   virtual void disk_point(DiskPoint point, std::string_view file) = 0;
   // Called after a successful sync, once for each write that the sync has made durable, in the
   // order of the writes. It is not called for unsynced writes that happen to survive a crash. Use
   // media() to see those.
   virtual void disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) = 0;
-  // Lets the host make a disk call fail: returns the error for the call, or kOk if the call should
-  // succeed. SimDisk asks when the node makes the call, provided that set_faults(true) was called.
+  // Lets the host make a disk call fail. Returns the error that the call should report, or kOk to
+  // let it succeed. SimDisk uses this function only after set_faults(true).
   virtual DiskStatus disk_fault(DiskCall call, uint64_t file_key, uint64_t ordinal) {
     static_cast<void>(call), static_cast<void>(file_key), static_cast<void>(ordinal);
     return DiskStatus::kOk;
@@ -208,8 +201,8 @@ class SimDisk final : public Disk {
   // Sets the maximum total size of all files in bytes. A write that would exceed this size fails
   // with kNoSpace.
   void set_capacity(uint64_t bytes) { capacity_bytes_ = bytes; }
-  // If `asked` is true, SimDisk calls SimDiskHost::disk_fault() before each disk call, so that the
-  // host can make this disk call fail.
+  // Chooses whether the host can make disk calls fail. If `asked` is true, the disk asks
+  // SimDiskHost::disk_fault() whether a call should fail.
   void set_faults(bool asked) { faults_asked_ = asked; }
   // While the disk is stalled, no call completes. When the stall ends, the calls that should have
   // completed in the meantime do so in their original order.
@@ -229,11 +222,11 @@ class SimDisk final : public Disk {
   std::string unsynced_files_text() const;
 
   // The functions rot(), misdirect() and spoil() damage durable data in a file whose name begins
-  // with `prefix`. The node notices the damage only when it reads the data.
+  // with `prefix`. `place` can be any number, and selects the byte to damage in a repeatable way.
+  // The node notices the damage only when it reads the data.
   //
-  // `place` is an arbitrary number that selects the byte to damage. If the files are the same, the
-  // same number always selects the same byte. Each function returns a description of what it did,
-  // or an empty string if there was nothing to damage.
+  // Each function returns a description of the damage, or an empty string if there was nothing to
+  // damage.
 
   // Flips one bit of the selected byte.
   std::string rot(uint64_t place, std::string_view prefix);
@@ -246,10 +239,9 @@ class SimDisk final : public Disk {
   // Completes a disk call at its scheduled time. Does nothing if the call no longer exists, because
   // the node was killed or the host has crashed since then.
   void complete(uint64_t op_id);
-  // Makes the disk ignore all new calls and stop reporting completions, until crash() or
-  // detach_client() is called. Call this if the host crashes in the middle of a callback. The
-  // node's code keeps running until the callback returns, and must not change the disk in that
-  // time.
+  // Makes the disk ignore new calls and stop reporting results, until crash() or detach_client() is
+  // called. Call this when the host crashes while the node's code is running. That code cannot be
+  // interrupted, but it must not change the disk any more.
   void freeze() { frozen_ = true; }
   bool frozen() const { return frozen_; }
   // Simulates the end of the node's process. The disk still executes the calls that the process has
@@ -276,14 +268,14 @@ class SimDisk final : public Disk {
   // oracles use this function to check that everything that must be durable is on the disk. The
   // result is valid until the next call on this object.
   std::optional<std::string_view> media(std::string_view file) const;
-  // Returns how far into the file any damage has ever reached: the offset just after the last
-  // damaged byte, or 0 if the file was never damaged. The oracles use this to check whether a node
-  // that claims to have lost its term and vote can really have lost them.
+  // Returns the offset just after the last damaged byte of the file, or 0 if the file was never
+  // damaged. If a node reports that it has lost its term and vote, the oracles use this to check
+  // whether the damage can have reached them.
   uint64_t struck_end(std::string_view file) const;
   // Returns the names of all durable files, sorted.
   std::vector<std::string> media_list() const;
-  // Returns true if `is_wanted(name)` is true for the name of a file in media_list(). This is
-  // faster than a loop over the list, because it copies no names.
+  // Returns true if there is a durable file for which `is_wanted(name)` is true. This is faster
+  // than searching media_list(), because it copies no names.
   template <class IsWanted>
   bool has_media_file(IsWanted is_wanted) const {
     return std::any_of(media_names_.begin(), media_names_.end(),
@@ -298,8 +290,8 @@ class SimDisk final : public Disk {
 
   // A write or truncation that is not synced yet.
   struct Dirty {
-    // The number of this call among all calls on the file, counted from 0. A sync uses these
-    // numbers to remember which calls it will make durable (see Op::covered).
+    // The number of this call among all calls on the file, counted from 0. A sync makes all calls
+    // below a certain number durable (see Op::covered).
     uint64_t ordinal = 0;
     uint64_t offset = 0;
     // The length of the range that the write or truncation changes, in bytes.
@@ -314,8 +306,8 @@ class SimDisk final : public Disk {
   };
   struct File {
     bool used = false;
-    // A hash of the file's current name. It is an input to all random choices about this file, such
-    // as latencies, so that different files get different random numbers.
+    // A hash of the file's current name. The file's random numbers are computed from it, so that
+    // different files get different latencies, for example.
     uint64_t key = 0;
     // How many calls were made on this file so far.
     uint64_t ordinal = 0;
@@ -336,12 +328,11 @@ class SimDisk final : public Disk {
     std::vector<uint64_t> spoiled;
     // The writes and truncations that are not synced yet, in the order in which they were made.
     std::vector<Dirty> dirty;
-    // The bytes that the writes in `dirty` have written, one write after the other. A truncation is
-    // stored like a write of zeros over the part that was cut off.
+    // The data of all the writes in `dirty`, joined together in order. For a truncation, the data
+    // is one zero for each byte that was cut off.
     std::string dirty_data;
-    // The first and the last call in flight on this file, as positions in ops_. The calls form a
-    // queue, because they must complete in order. A call's completion is scheduled only when the
-    // call is first in the queue.
+    // The queue of calls in flight on this file: the positions of its first and last call in ops_.
+    // The calls complete one after the other, in the order of the queue.
     uint32_t first_op = kNone;
     uint32_t last_op = kNone;
   };
@@ -350,8 +341,7 @@ class SimDisk final : public Disk {
     std::string name;
     uint32_t file = kNone;
   };
-  // The creation, renaming or removal of a file that is not durable yet, because the directory was
-  // not synced since then.
+  // A change of the directory that is not synced yet: a file was created, renamed or removed.
   struct NameChange {
     DiskCall call = DiskCall::kCreate;
     // The name that was created or removed, or the old name of a renamed file.
@@ -363,34 +353,34 @@ class SimDisk final : public Disk {
   };
   // A disk call in flight.
   struct Op {
-    // Identifies the call for complete(). 0 if this element of ops_ is not in use.
+    // The id of this call, which is later passed to complete(). 0 if this element of ops_ is
+    // unused.
     uint64_t id = 0;
     DiskCall call = DiskCall::kWrite;
     DiskStatus status = DiskStatus::kOk;
     // The file that the call uses, as a position in files_, or kNone for a call on the directory.
     uint32_t file = kNone;
-    // The position in ops_ of the next call in flight on the same file, or on the directory. That
-    // call completes after this one. If this element of ops_ is unused, `next` leads to the next
-    // unused element instead.
+    // Links this element of ops_ into a list. For a call in flight, this is the position of the
+    // next call on the same file, or on the directory. For an unused element, it is the position of
+    // the next unused one.
     uint32_t next = kNone;
     DiskToken token = 0;
-    // The number of this call. Calls are counted separately for each file, and for the directory.
-    // The call's random latency is computed from this number, so that it varies from call to call.
+    // The number of this call among the calls on the same file, or on the directory. The call's
+    // random latency is computed from this number.
     uint64_t ordinal = 0;
     // For a read: the buffer for the result, and the range to read.
     std::string* out = nullptr;
     uint64_t offset = 0;
     uint64_t length = 0;
-    // Used only for a sync: says which writes the sync makes durable. These are the writes to the
-    // file whose `ordinal` is lower than this number.
+    // For a sync: the writes that it makes durable. For example, 5 means all writes to the file
+    // whose Dirty::ordinal is below 5.
     uint64_t covered = 0;
   };
 
   static uint64_t hash_name(std::string_view name);
-  // Copies the overlap of two ranges of a file from `bytes` to `out`. `bytes` holds the file's
-  // content from the offset `from` on, and `out` is a buffer for the range [begin, end). For
-  // example, if `bytes` holds the range [0, 100) and `out` is for [80, 150), the last 20 bytes of
-  // `bytes` are copied to the start of `out`.
+  // Copies the part of a file that two buffers have in common from `bytes` to `out`. `bytes` begins
+  // at the file offset `from`, and `out` is for the range [begin, end). For example, if `bytes`
+  // holds [0, 100) and `out` is for [80, 150), the range [80, 100) is copied.
   static void copy_shared(std::string_view bytes, uint64_t from, uint64_t begin, uint64_t end,
                           char* out);
   uint32_t find(std::string_view name) const;
@@ -441,11 +431,10 @@ class SimDisk final : public Disk {
   // the stall ends.
   std::vector<uint64_t> held_;
 
-  // All files. The rest of this class refers to a file by its position in this vector, which the
-  // code calls a slot.
+  // All files. Elsewhere in this class, a file's `slot` is its position in this vector.
   std::vector<File> files_;
-  // The names of the files as the node sees them. If the directory was not synced since its last
-  // change, a power loss can undo this change.
+  // The names of the files as the node sees them. This includes changes of the directory that are
+  // not synced yet, and that a power loss can undo.
   std::vector<Name> names_;
   // The names of the files that are durable, which means that they would still exist after a power
   // loss.
@@ -453,11 +442,11 @@ class SimDisk final : public Disk {
   // The unsynced creations, renamings and removals of files, in order. Applying them to the durable
   // directory (media_names_) gives the directory that the node sees (names_).
   std::vector<NameChange> name_changes_;
-  // The sequence number of name_changes_[0]. All creations, renamings and removals of files in a
-  // run are numbered, starting from 0.
+  // All changes of the directory in a run are numbered from 0. This is the number of the first
+  // change in name_changes_.
   uint64_t names_ordinal_ = 0;
-  // True if a file may have lost its last name since free_unreferenced_files() last ran. If false,
-  // there is nothing to free, and that function can skip its search.
+  // True if there may be a deleted file whose memory has not been freed yet. If false,
+  // free_unreferenced_files() can skip its search.
   bool names_dropped_ = false;
   // The position in names_ of the last successful lookup. The next lookup tries this position
   // first, because the node often uses the same file many times in a row.
@@ -467,17 +456,17 @@ class SimDisk final : public Disk {
   // The first free element of ops_.
   uint32_t free_op_ = kNone;
   uint64_t op_count_ = 0;
-  // The number of calls so far that created, renamed or removed a file, or synced the directory.
-  // Calls on a file that does not exist are included.
+  // How many calls were made on the directory so far: to create, rename or remove a file, or to
+  // sync the directory. Calls on a file that does not exist are counted here, too.
   uint64_t directory_ordinal_ = 0;
   uint32_t first_directory_op_ = kNone;
   uint32_t last_directory_op_ = kNone;
   // Which unsynced calls have changed which sectors, as pairs of (sector number, position in
   // File::dirty). Only settle() uses this list. It is a member so that its memory is reused.
   std::vector<std::pair<uint64_t, uint32_t>> touched_;
-  // After a crash or a failed sync: how many sectors of each unsynced write have reached the disk.
-  // Element i belongs to File::dirty[i]. settle() fills this vector for count_losses(). It is a
-  // member only to avoid allocating memory each time.
+  // For each write in File::dirty: how many of its sectors have survived a crash or a failed sync.
+  // settle() fills this vector, and count_losses() reads it. It is a member so that its memory is
+  // reused.
   std::vector<uint32_t> reached_;
   DiskLosses losses_;
 };

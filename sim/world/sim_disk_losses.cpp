@@ -23,9 +23,9 @@ void SimDisk::copy_shared(std::string_view bytes, uint64_t from, uint64_t begin,
               shared_end - shared_begin);
 }
 
-// Makes those of the file's writes and truncations durable whose number (Dirty::ordinal) is below
-// `covered`, in their original order. When a sync completes, for example, these are the ones that
-// were made before the sync began.
+// Makes the file's oldest unsynced writes and truncations durable, in order. It stops at the first
+// one whose Dirty::ordinal is `covered` or higher. For a sync, this is the first one that had not
+// completed when the sync began.
 void SimDisk::make_durable(File& file, uint64_t covered) {
   size_t count = 0;
   while (count < file.dirty.size() && file.dirty[count].ordinal < covered) {
@@ -43,8 +43,8 @@ void SimDisk::make_durable(File& file, uint64_t covered) {
 }
 
 // Decides at random which parts of the file's unsynced writes and truncations survive a crash or a
-// failed sync, and discards the rest. Only the first `covered` calls on the file are affected (see
-// Dirty::ordinal), because a failed sync does not concern writes that were made after it began.
+// failed sync, and discards the rest. Calls whose Dirty::ordinal is `covered` or higher are left
+// alone, because they came too late for the failed sync.
 void SimDisk::settle(File& file, uint64_t covered) {
   touched_.clear();
   size_t count = 0;
@@ -53,9 +53,9 @@ void SimDisk::settle(File& file, uint64_t covered) {
   for (; count < file.dirty.size() && file.dirty[count].ordinal < covered; ++count) {
     const Dirty& dirty = file.dirty[count];
     resized = resized || dirty.size_after != file.media.size();
-    // Protect this write from faults that damage data, which affect only bytes before
-    // newest_offset. It may end up as the file's newest write, and a node cannot tell damage there
-    // from a write that a crash has interrupted.
+    // This write may become the file's newest one, so protect it from later damage. A node cannot
+    // tell damage in its newest write from a write that a crash has interrupted. Faults damage only
+    // bytes before newest_offset.
     file.newest_offset = std::min(file.newest_offset, dirty.offset);
     size_most = std::max(size_most, dirty.size_after);
     if (dirty.bytes == 0) continue;
@@ -92,10 +92,9 @@ void SimDisk::settle(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
-// Counts the lost and the torn writes after a crash or a failed sync, and adds them to losses_. A
-// write is lost if none of its sectors became durable, and torn if only some did. Looks only at the
-// file's first `count` unsynced calls.
-// REQUIRES: reached_ holds the number of durable sectors for each of these calls.
+// Adds the lost and the torn writes among the file's first `count` unsynced calls to losses_. A
+// write is lost if none of its sectors has survived, and torn if only some have.
+// REQUIRES: reached_ says how many sectors of each call have survived.
 void SimDisk::count_losses(const File& file, size_t count) {
   for (size_t i = 0; i < count; ++i) {
     const Dirty& dirty = file.dirty[i];
@@ -122,11 +121,11 @@ void SimDisk::apply_sector(File& file, const Dirty& dirty, uint64_t sector) {
 
 // ---- Damage to durable data ----
 
-// Selects the byte that a fault will damage. The candidates are the durable bytes that lie before a
-// file's newest write, in all files whose names begin with `prefix`.
+// Selects the byte that a fault will damage. It may be any durable byte in a file whose name begins
+// with `prefix`, provided that it lies before the file's newest write.
 //
-// The candidates are numbered from 0, file after file in the order of the names. `place` gives the
-// number and wraps around: with 1000 candidates, 2005 selects number 5.
+// These bytes are numbered from 0, with the files sorted by name. `place` is the number of the
+// byte, and wraps around: among 1000 bytes, 2005 selects byte 5.
 SimDisk::Spot SimDisk::spot(uint64_t place, std::string_view prefix) const {
   std::vector<std::pair<std::string_view, uint32_t>> candidates;
   uint64_t total = 0;
@@ -162,8 +161,8 @@ std::string SimDisk::misdirect(uint64_t place, std::string_view prefix) {
   if (from.file == kNone) return {};
   File& source = files_[from.file];
   File& target = files_[to.file];
-  // Returns the start and the length of the sector that contains `offset`. Faults must not damage
-  // the file's newest write, so if that write begins inside the sector, the range ends there.
+  // Returns the start and the length of the sector that contains `offset`. The result leaves out
+  // any bytes of the file's newest write, because faults must not damage that write.
   const auto sector = [](const File& file, uint64_t offset) {
     const uint64_t begin = offset / kSectorBytes * kSectorBytes;
     const uint64_t most = std::min<uint64_t>(file.newest_offset, file.media.size());
@@ -208,8 +207,8 @@ void SimDisk::mend(File& file, uint64_t begin, uint64_t end) {
   });
 }
 
-// Removes the first `count` calls from the file's list of unsynced calls, after each of them has
-// become durable or was lost.
+// Removes the first `count` calls from the file's list of unsynced calls. Call this when they have
+// become durable or have been lost.
 void SimDisk::drop_dirty(File& file, size_t count) {
   if (count == 0) return;
   if (count == file.dirty.size()) {
@@ -300,9 +299,9 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // Faults must never damage a file's newest write, because the node would mistake the damage for a
-  // torn write. Now that the newest write is erased, the one before it takes its place, but its
-  // offset is not known. So protect the whole file until the next write.
+  // Protect the whole file from damage until the next write. Faults must not damage a file's newest
+  // write, because the damage would look like a write that a crash has interrupted. The newest
+  // write has just been erased, and the offset of the one before it is not known.
   files_[slot].newest_offset = 0;
 }
 

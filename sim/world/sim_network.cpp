@@ -77,8 +77,8 @@ uint64_t SimNetwork::bits(uint32_t link_number, uint64_t ordinal, NetworkAspect 
 // delayed or duplicated. Messages to and from clients can only be delayed.
 SimNetwork::Effects SimNetwork::choose_effects(uint32_t link_number, uint64_t ordinal,
                                                bool between_nodes) const {
-  // Each effect has a probability of `ppm` in a million. If force() has requested the effect, it
-  // always happens.
+  // Returns true if an effect, such as a loss, happens to this message. The chance is `ppm` in a
+  // million, unless force() has requested the effect.
   const auto happens = [&](NetworkAspect aspect, int64_t ppm) {
     return is_forced(aspect) || (ppm > 0 && scale(bits(link_number, ordinal, aspect), kMillion) <
                                                 static_cast<uint64_t>(ppm));
@@ -124,11 +124,9 @@ void SimNetwork::force(const std::vector<NoiseEvent>& noise) {
   }
 }
 
-// Prepares two members for the rest of send():
-// - `sending_` identifies this message. It is needed to record a random loss or delay of the
-//   message.
-// - `forced_mask_` says what force() has ordered for this message, for example that it must be
-//   lost.
+// The first step of send(). Stores in `sending_` which message is being sent, in case its loss or
+// delay must be recorded. Stores in `forced_mask_` whether force() has asked to disturb this
+// message, and how.
 void SimNetwork::begin_send(uint32_t link_number, const Packet& packet) {
   Link& way = links_[link_number];
   const int64_t now_us = queue_.now().time_since_epoch().count() / 1000;
@@ -236,10 +234,9 @@ void SimNetwork::send(Packet&& packet) {
   deliver(std::move(packet), number, after, params_.fifo());
 }
 
-// Looks for an active fault of kind MESSAGES that applies to this message, and so loses, delays or
-// duplicates it. Returns the fault, or nullopt if there is none. A fault may affect only a limited
-// number of messages, so the function also counts this message against that limit, and records it
-// in struck_.
+// Returns the active MESSAGES fault that will lose, delay or duplicate this message, or nullopt if
+// there is none. If there is one, also records the message in struck_, and reduces the number of
+// messages that the fault may still affect.
 std::optional<SimNetwork::Strike> SimNetwork::find_strike(uint32_t from, uint32_t to,
                                                           const Packet& packet) {
   if (strikes_.empty()) return std::nullopt;
@@ -262,9 +259,9 @@ void SimNetwork::end_strike(uint64_t id) {
   std::erase_if(strikes_, [&](const Strike& strike) { return strike.id == id; });
 }
 
-// Simulates limited bandwidth: the message waits until the link has transmitted all earlier
-// messages. Adds the waiting and transmission time to `after`. Returns false if too many bytes are
-// already waiting, and the message must then be dropped.
+// Simulates limited bandwidth. Adds to `after` the time that the link needs to transmit all earlier
+// messages and this one. Returns false if the message must be dropped, because too many bytes are
+// already waiting.
 bool SimNetwork::queue_for_bandwidth(Link& way, const Packet& packet, Duration& after) {
   const int64_t rate = params_.bandwidth_bytes_per_ms();
   if (rate == 0) return true;
@@ -276,9 +273,8 @@ bool SimNetwork::queue_for_bandwidth(Link& way, const Packet& packet, Duration& 
   return true;
 }
 
-// Schedules a message to arrive after the delay `after`. If `in_order` is true, it may have to wait
-// longer, because it must not overtake earlier messages that were sent on this link with
-// `in_order`.
+// Schedules a message to arrive after the delay `after`. Messages that are sent with `in_order`
+// never overtake each other on a link, so such a message may arrive later than that.
 void SimNetwork::deliver(Packet&& packet, uint32_t link_number, Duration after, bool in_order,
                          bool is_copy) {
   Link& way = links_[link_number];
@@ -347,11 +343,11 @@ void SimNetwork::drop(uint64_t slot) {
   free_slots_.push_back(static_cast<uint32_t>(slot));
 }
 
-// Encodes the message and decodes it again, to test the codec. If this reveals a bug, codec_error()
-// describes it. Returns true if the message should be delivered.
+// Tests the codec by encoding the message and decoding it again. Returns true if the message should
+// be delivered. Any bug that the test finds is stored for codec_error().
 //
-// If `corrupt` is true, the function changes one byte of the encoded message, and checks that the
-// decoder rejects it. The message is then lost, so the function returns false.
+// If `corrupt` is true, one byte of the encoded message is changed, and the decoder must reject it.
+// Such a message is never delivered.
 bool SimNetwork::pass_codec(Packet& packet, uint32_t link_number, uint64_t ordinal, bool corrupt) {
   frame_.clear();
   encode_frame(packet, group_, frame_);

@@ -70,11 +70,9 @@ enum class MessageFate : uint8_t {
   kIgnored,    // the receiver did not accept the sender (see Cluster::admit())
 };
 
-// Records that the network has lost, delayed, duplicated or corrupted one message at random. A
-// later run can use this record to disturb the same message in the same way.
-//
-// The fields identify the message, for example as "the second heartbeat that was sent on link 3 in
-// microsecond 5000".
+// Records that the network has lost, delayed, duplicated or corrupted one message at random, so
+// that a later run can do the same. The fields identify the message, for example as "the second
+// heartbeat on link 3 in microsecond 5000".
 struct Noise {
   uint32_t link = 0;
   int64_t at_us = 0;
@@ -88,9 +86,10 @@ struct Noise {
 
 class SimNetwork {
  public:
-  // Creates a network whose endpoints are numbered from 0: first the nodes, then the clients. If
-  // `steady_ms` is 0, each message gets its own random latency. Otherwise, the latency of a link
-  // changes only every `steady_ms` milliseconds (see draw_key()). `queue` must outlive the network.
+  // Creates a network for `node_count` nodes and `client_count` clients. `queue` must outlive it.
+  //
+  // If `steady_ms` is 0, each message gets its own random latency. Otherwise, the latency of a link
+  // changes only every `steady_ms` milliseconds (see draw_key()).
   SimNetwork(uint64_t seed, const Params::Network& params, int64_t steady_ms, uint32_t node_count,
              uint32_t client_count, GroupId group, EventQueue& queue);
 
@@ -102,25 +101,24 @@ class SimNetwork {
   // they would have had (see RunSpec::redraw).
   void set_seed(uint64_t seed) { seed_ = seed; }
 
-  // Makes the network lose, delay, duplicate or corrupt the particular messages that `noise` lists.
-  // The network still disturbs other messages at random.
+  // Makes the network lose, delay, duplicate or corrupt particular messages. `noise` lists these
+  // messages, and what must happen to each. Other messages can still be disturbed at random.
   // REQUIRES: the nodes that `noise` names exist.
   void force(const std::vector<NoiseEvent>& noise);
 
   // Sends a message: schedules an event for its delivery, unless the message is lost.
   void send(Packet&& packet);
 
-  // Delivers a message in flight: moves it to `out`, and frees its storage. Call this for each
-  // event of kind kDeliver or kClientReceive, with the message's `slot` from that event. Returns
-  // false if the message was lost on its way, because its link was cut or reset after it had been
-  // sent.
+  // Takes the message in `slot` out of the network, and moves it to `out`. Returns false if the
+  // message was lost on its way, because its link was cut or reset. Call this for each event of
+  // kind kDeliver or kClientReceive.
   bool receive(uint64_t slot, Packet& out);
-  // Returns the message that is stored under the number `slot`, without removing it. Used for the
-  // digest and the trace.
+  // Returns the message in flight that is stored in `slot`, without removing it. Used to hash the
+  // message and to describe it in the trace.
   const Packet& peek(uint64_t slot) const { return slots_[slot].packet; }
   VirtualTime sent_at(uint64_t slot) const { return slots_[slot].sent_at; }
-  // Returns how long the message in `slot` has been in flight, if this is more than twice the
-  // normal maximum latency. Otherwise returns 0.
+  // Returns how long the message in `slot` has been in flight, if it is unusually late, and 0
+  // otherwise. A message is unusually late if it takes more than twice the normal maximum latency.
   Duration late_by(uint64_t slot) const;
   // Discards the message that is stored under the number `slot`. Used if the receiver is down or
   // frozen.
@@ -193,15 +191,15 @@ class SimNetwork {
                                      ? node_count_ + (endpoint.value() - kFirstClient.value())
                                      : endpoint.value() - 1);
   }
-  // Returns how long it takes a node or client to notice something for which no message is
-  // simulated, such as a refused connection or the crash of a node.
+  // Returns how long it takes until a node or client notices a refused or broken connection. The
+  // simulator sends no message for this, so it uses this fixed delay.
   Duration plain_latency() const { return Duration(params_.latency_us_max() * 1000); }
 
   // How many messages the network has corrupted on purpose, to test whether the receivers notice
   // it.
   uint64_t corrupted_count() const { return corrupted_count_; }
-  // Returns every loss, delay, duplication and corruption of a message so far, except those that
-  // faults or full links have caused.
+  // Returns a record of each message that the network has lost, delayed, duplicated or corrupted at
+  // random. The effects of faults and of overloaded links are not included.
   const std::vector<Noise>& noise() const { return noise_; }
   // Converts a recorded loss, delay, duplication or corruption of a message into a NoiseEvent.
   // Another run can pass the result to force(), to disturb the same message in the same way.
@@ -211,15 +209,15 @@ class SimNetwork {
   const std::string& codec_error() const { return codec_error_; }
 
  private:
-  // A request from force() to disturb one future message, for example to lose or to delay it. The
-  // request is removed when that message is sent.
+  // A request from force() to lose, delay or otherwise disturb one future message. It is removed
+  // when that message is sent.
   struct Forced {
     // Only messages that are sent at this time (in microseconds) or later are affected.
     int64_t at_us;
     // The type of the message to affect, or nullopt for any type.
     std::optional<MessageType> type;
-    // Which of the matching messages is affected: 1 means the next one, 2 the one after it, and so
-    // on. The number is decremented for each matching message that is sent.
+    // Counts down to the message that is affected: 1 means the next matching message, 2 the one
+    // after it, and so on.
     uint64_t left;
     NetworkAspect effect;
   };
@@ -227,8 +225,8 @@ class SimNetwork {
     // How many messages were sent on this link, including lost ones. The random numbers for a
     // message are computed from this number.
     uint64_t sent_count = 0;
-    // How many times the link was reset. A reset loses all messages in flight: each message stores
-    // this number when it is sent, and is lost if the number has changed when it arrives.
+    // How many times the link was reset. Each message remembers this number when it is sent, and is
+    // lost if the number changes before it arrives.
     uint64_t epoch = 0;
     // How many active faults cut this link. It works only if there are none.
     int cuts = 0;
@@ -236,15 +234,15 @@ class SimNetwork {
     // The other cuts drop only new messages.
     int hard_cuts = 0;
     Duration slow_by{0};
-    // The latest arrival time of any message that was sent on this link. Used if the link keeps the
-    // order of messages: the next message must not arrive earlier.
+    // When the last message that was sent on this link arrives. If the link keeps messages in
+    // order, the next message must not arrive before this time.
     VirtualTime last_delivery{};
-    // Used if the bandwidth of the link is limited: the time at which it will have transmitted all
-    // messages that are waiting.
+    // For a link with limited bandwidth: when it will have transmitted all messages that are
+    // waiting now.
     VirtualTime busy_until{};
-    // The microsecond in which this link last sent a message, and the types of all messages that it
-    // sent in this microsecond. The network needs them to say exactly which message it has lost or
-    // delayed, for example "the second heartbeat sent at 1500 microseconds" (see Noise).
+    // The microsecond in which this link last sent a message, and the types of the messages that it
+    // sent in that microsecond. They are used to identify a message, for example as "the second
+    // heartbeat at 1500 microseconds" (see Noise).
     int64_t sent_at_us = -1;
     std::vector<MessageType> sent_types;
     // The requests from force() to disturb future messages on this link, sorted by time.
@@ -262,8 +260,8 @@ class SimNetwork {
   // A message in flight.
   struct Slot {
     Packet packet;
-    // The value of Link::epoch when the message was sent. Each reset of the link changes
-    // Link::epoch, so the message is lost if the two values differ when it arrives.
+    // How often the link had been reset when the message was sent (Link::epoch). If this number has
+    // changed when the message arrives, the message is lost.
     uint64_t epoch = 0;
     VirtualTime sent_at{};
     // True if this is the second copy of a message that is delivered twice.
@@ -304,12 +302,11 @@ class SimNetwork {
   std::vector<Slot> slots_;
   std::vector<uint32_t> free_slots_;
   std::vector<Noise> noise_;
-  // The message that send() is handling now, identified by its link, time and type. If the network
-  // happens to lose, delay or otherwise disturb the message, record() saves this description. A
-  // later run can then disturb the same message in the same way.
+  // Identifies the message that send() is handling now. If the network loses or delays this message
+  // at random, record() saves this value, so that a later run can do the same to the same message.
   Noise sending_;
-  // The ways in which send() must disturb the current message, for example by losing or delaying
-  // it, because an earlier call of force() asked for this. There is one bit for each NetworkAspect.
+  // What force() has requested for the message that is being sent, such as a loss or a delay. There
+  // is one bit for each NetworkAspect.
   uint32_t forced_mask_ = 0;
   std::vector<Strike> strikes_;
   std::vector<Struck> struck_;

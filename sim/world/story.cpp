@@ -8,8 +8,7 @@
 namespace tally::sim {
 namespace {
 
-// Used in place of the number of a host or client for an event that happens on neither, such as the
-// beginning of a phase.
+// Marks an event that belongs to no host and no client, such as the beginning of a phase.
 constexpr uint32_t kNowhere = ~uint32_t{0};
 
 bool is_client_event(EventKind kind) {
@@ -43,8 +42,8 @@ void Story::begin_event(const Event& event, uint64_t origin) {
   if (happened_.back().endpoint != kNowhere) follow(happened_.back().endpoint);
 }
 
-// Stores that the current event has happened at `endpoint`, which is a host or a client. The
-// previous event at the same endpoint becomes one of the causes of the current event.
+// Records that the current event happens on a certain host or client (`endpoint`). The previous
+// event there becomes one of the causes of the current event.
 void Story::follow(uint32_t endpoint) {
   uint64_t& last = last_[endpoint];
   if (last > 0 && last < happened_.size()) happened_.back().before.push_back(last);
@@ -116,8 +115,8 @@ void Story::see_host(const Host& host) {
   node_states_.push_back(now);
 }
 
-// Records `text`, which describes one topic of a host, such as its open sessions. `state` supplies
-// the host, the event and the time. Does nothing if the host's text for this topic has not changed.
+// Records a new description of one part of a host's state, such as its open sessions. Does nothing
+// if `text` is the same as last time. The host, the event and the time are taken from `state`.
 void Story::see_detail(const NodeState& state, Topic topic, std::string text) {
   const auto number = static_cast<size_t>(topic);
   std::string& latest = latest_details_[state.host][number];
@@ -126,9 +125,9 @@ void Story::see_detail(const NodeState& state, Topic topic, std::string text) {
   details_[number].push_back({state.event, state.at, state.host, std::move(text)});
 }
 
-// Records the entries that were added to the host's log since the last call. They may have replaced
-// older entries, so the function searches backwards for the last index whose term has not changed.
-// By Raft's Log Matching Property, the log is unchanged up to that index.
+// Records the entries that were added to the host's log since the last call. To find them, the
+// function searches backwards for the last entry whose term is the same as before. By Raft's Log
+// Matching Property, only the entries after it can be new.
 void Story::see_log(const Host& host) {
   const NodeStatus status = host.status();
   std::vector<Term>& terms = log_terms_[host.number()];

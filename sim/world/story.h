@@ -43,7 +43,8 @@ class Story {
     // True if the line reports a fault, or a message that the network has lost at random. `tallysim
     // explain` leaves out most of what happened before the first such line.
     bool is_fault = false;
-    // The kinds of the node's trace events that this line reports, such as NoteKind::became_leader.
+    // If the line describes what a node did: the kinds of its trace events, such as
+    // NoteKind::became_leader.
     std::vector<NoteKind> notes = {};
 
     bool tells(NoteKind kind) const {
@@ -53,9 +54,8 @@ class Story {
 
   // A message between two nodes, or between a client and a node.
   struct Message {
-    // The number of the event in which the receiver handled the message. This can be a later event
-    // than the message's arrival, because a node may handle several inputs together. If the message
-    // was lost, this is the event in which it was lost.
+    // The number of the event in which the message was handled or lost. A node may handle a message
+    // later than it arrives, because the node can collect several inputs first.
     uint64_t event = 0;
     VirtualTime sent_at;
     // When the message arrived or was lost.
@@ -67,15 +67,15 @@ class Story {
     std::string text;
   };
 
-  // The state of a host and its node after the event with the number `event`. A new NodeState is
-  // recorded only when the state changes. While no node runs on the host, the fields inherited from
-  // NodeStatus have their default values.
+  // The state of a host and its node after one event. It is recorded only if the event has changed
+  // the state. If no node runs on the host, the fields of NodeStatus have their default values.
   struct NodeState : NodeStatus {
     uint64_t event = 0;
     VirtualTime at;
     uint32_t host = 0;
     Host::State power = Host::State::kDown;
-    // How many bytes the disk of the host would lose if the power failed now.
+    // How many bytes were written to the host's disk and not synced yet. A power loss could destroy
+    // them.
     uint64_t unsynced_bytes = 0;
     bool votes = true;      // false: the node is a learner, or no member of the group
     bool is_member = true;  // false: the node is missing from its own list of members
@@ -83,14 +83,16 @@ class Story {
     friend bool operator==(const NodeState&, const NodeState&) = default;
   };
 
-  // What a Detail describes: the members of the group as a node knows them, what a leader knows
-  // about its followers, the open sessions of a node, or the files of a host that have unsynced
-  // writes.
+  // The parts of a host's state that are recorded as text (see Detail):
+  // - kMembers: the members of the group, as the node knows them.
+  // - kFollowers: what a leader knows about its followers.
+  // - kSessions: the open sessions of clients.
+  // - kUnsyncedFiles: the files that have unsynced writes.
   enum class Topic : uint8_t { kMembers, kFollowers, kSessions, kUnsyncedFiles };
   static constexpr size_t kTopicCount = 4;
 
-  // A description of one part of a host's state, such as its open sessions, right after event
-  // number `event`. A new Detail is recorded only when the description changes.
+  // A text that describes one part of a host's state after an event, such as its open sessions. It
+  // is recorded only if the event has changed the text.
   struct Detail {
     uint64_t event = 0;
     VirtualTime at;
@@ -110,9 +112,8 @@ class Story {
     std::string text;
   };
 
-  // An entry that was added to the log of a host in the event with the number `event`. If the log
-  // already had an entry with the same index, the new entry has replaced it and all entries after
-  // it.
+  // Records that an entry was added to a host's log during an event. If the log already had an
+  // entry at this index, that entry and all later ones were removed.
   struct LogEntry {
     uint64_t event = 0;
     VirtualTime at;
@@ -122,8 +123,8 @@ class Story {
     std::string text;  // see Host::entry_text()
   };
 
-  // A client's request and its answer, as text. Requests are recorded here only for state machines
-  // other than counters. With counters, they are in RunResult::history instead.
+  // A client's request and its answer, as text. Runs that use the counter state machine record
+  // their requests in RunResult::history instead.
   struct Request {
     uint64_t lane = 0;  // one of the client's concurrent sequences of operations
     bool is_read = false;
@@ -134,9 +135,7 @@ class Story {
     std::string answer;
   };
 
-  // Creates an empty record for a run with this many hosts and clients. Inside this class, hosts
-  // and clients are called endpoints, and are numbered together: first the hosts, from 0, and then
-  // the clients.
+  // Creates an empty record for a run with this many hosts and clients.
   explicit Story(uint32_t host_count, uint32_t client_count);
 
   // Begins the next event of the run. `origin` is the number of the event that scheduled it, or 0
@@ -151,7 +150,7 @@ class Story {
                 std::vector<NoteKind> notes = {});
   // Adds a message that has just arrived or was just lost. Sets Message::event.
   void add_message(Message message);
-  // Records that the receiver will never handle the message that was added last.
+  // Marks the most recently added message as ignored by its receiver.
   // REQUIRES: this message was sent to a node.
   void ignore_last_message();
   // Call this when the host's node has run. Marks all messages that were waiting for the node as
@@ -209,25 +208,24 @@ class Story {
   const uint32_t host_count_;
   // All events so far. The event with number N is at position N - 1.
   std::vector<Happened> happened_;
-  // For each endpoint (host or client): the number of its last event, or 0 if it had none. This
-  // event is one of the causes of the endpoint's next event.
+  // The number of the last event on each host, and then on each client. 0 if there was no event
+  // yet. The next event on the same host or client has this event as one of its causes.
   std::vector<uint64_t> last_;
   std::vector<Message> messages_;
-  // For each host: the messages that have arrived and are waiting for its node to run, as positions
-  // in messages_. node_ran() records in which event they were handled, and empties the host's list.
+  // For each host: the messages that have arrived, but that its node has not handled yet. They are
+  // stored as positions in messages_.
   std::vector<std::vector<size_t>> unhandled_;
   std::vector<NodeState> node_states_;
   // For each host: the position of its newest state in node_states_, or nullopt if none is recorded
-  // yet. see_host() compares the current state with the newest one, so that it records only
-  // changes.
+  // yet. see_host() uses it to skip states that have not changed.
   std::vector<std::optional<size_t>> latest_state_;
   std::array<std::vector<Detail>, kTopicCount> details_;
   // For each host and each Topic: the text that was last recorded.
   std::vector<std::array<std::string, kTopicCount>> latest_details_;
   std::vector<FaultSpan> faults_;
   std::vector<LogEntry> log_entries_;
-  // For each host: the term of each entry in its log, beginning with index 1. see_log() compares
-  // the current log with these terms to find the entries that are new since its last call.
+  // For each host: the terms of its log entries when see_log() last ran, beginning with index 1.
+  // They show which entries have changed since then.
   std::vector<std::vector<Term>> log_terms_;
   std::vector<Request> requests_;
 };

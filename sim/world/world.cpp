@@ -271,8 +271,8 @@ void World::dispatch_to_host(const Event& event) {
   faults_.after_node_end(host, host.take_end());
 }
 
-// Called after each time that a node has run. Lets the oracles check the node, counts its notes
-// (trace events), and writes a line to the trace.
+// Called each time that a node has run. Lets the oracles check the node, counts its trace events,
+// and writes a line to the trace.
 void World::after_step(Host& host) {
   cluster_->after_step(host);
   for (const Note& note : host.last_notes()) {
@@ -288,12 +288,12 @@ void World::after_step(Host& host) {
   narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
 }
 
-// Gives the clients more time if they have received almost no answers by the planned end of the
-// safety phase. Without answers, the run would prove nothing. Returns true if it has extended the
-// phase, which it does at most once.
+// Extends the time for faults and requests (the safety phase) if the clients have received almost
+// no answers, because the run would then prove nothing. Returns true if it has extended the phase.
+// This happens at most once.
 //
-// Only runs that include a period without faults are extended. That period is meant to let the
-// clients get answers, but it can be too short, for example if the network loses many messages.
+// It applies only to runs that include a period without faults. Such a period should let the
+// clients get answers, but it can be too short if the network loses many messages.
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;
@@ -368,8 +368,8 @@ RunResult World::result() {
   return std::move(result_);
 }
 
-// Copies the statistics of the run to the result, such as the number of events. Also adds the
-// record of the run, if one is wanted.
+// Copies the statistics of the run to the result, such as the number of events. If RunSpec::record
+// is true, also copies the random choices that the run has made.
 void World::fill_counts() {
   result_.event_count = event_count_;
   result_.sim_time = queue_.now().time_since_epoch();
@@ -389,8 +389,8 @@ void World::fill_counts() {
 }
 
 RunResult World::result_of_failed_check(const std::string& message) {
-  // `clause` identifies the kind of failure when two runs are compared. So keep only the condition
-  // of the CHECK, and leave out the line number, which changes whenever the file is edited.
+  // Two runs fail in the same way if they have the same `clause`. So use only the condition of the
+  // CHECK, without the line number, which changes whenever the file is edited.
   std::string clause = message;
   const size_t begin = clause.find("CHECK(");
   const size_t end = clause.find(") failed");

@@ -40,24 +40,24 @@ namespace tally::sim {
 
 // Everything that determines a run, and the options for recording it.
 //
-// REQUIRES: params_error() and complete_plan() report no error for this RunSpec, and `healed` is
-// empty or contains the ids of different existing nodes.
+// REQUIRES: params_error() and complete_plan() find no error in this RunSpec.
+// REQUIRES: `healed` contains only ids of existing nodes, and no id twice.
 struct RunSpec {
   uint64_t seed = 0;
   Params params;
   std::vector<Fault> plan;
-  // The ids of the nodes that the simulator reconnects and restarts for the last part of the run,
-  // the liveness phase. These nodes must then make progress. If this is empty, they are chosen at
-  // random.
+  // The ids of the nodes that must make progress at the end of the run, when all faults are over.
+  // The simulator restarts and reconnects them for this test. If the list is empty, it chooses the
+  // nodes at random.
   std::vector<int64_t> healed;
   // Particular messages that the network must lose, delay, duplicate or corrupt, in addition to
   // those that it picks at random.
   std::vector<NoiseEvent> noise;
   // The operations that the clients perform. If this is empty, they are chosen at random.
   std::vector<ClientOperation> operations;
-  // Switches the run to another seed at the time `from`. Until then, the run is unchanged.
-  // Afterwards, the delays and losses of messages, the delays of disks and the election timeouts
-  // are computed from the new seed. The faults and the requests of the clients stay as planned.
+  // Switches the run to another seed at the time `from`. This changes the later delays and losses
+  // of messages, the delays of disks and the election timeouts. It does not change the faults or
+  // the requests of the clients.
   struct Redraw {
     VirtualTime from;
     uint64_t seed = 0;
@@ -93,9 +93,8 @@ struct RunResult {
   // - kUndecided: the checker of the clients' answers used up its budget before it had a result.
   enum class Verdict : uint8_t { kOk, kViolation, kVacuous, kUndecided };
   Verdict verdict = Verdict::kOk;
-  // Explains the verdict kVacuous or kUndecided. If the verdict is kOk because the scenario
-  // expected a violation and got it, this text describes that violation. In all other cases, it is
-  // empty.
+  // The reason for the verdict kVacuous or kUndecided. If a scenario passed because it got the
+  // violation that it expected, this text describes the violation. Otherwise, it is empty.
   std::string reason;
   std::optional<Violation> violation;
   uint64_t seed = 0;
@@ -103,15 +102,15 @@ struct RunResult {
   // The value of the run's hash (`digest`) after every 64th event (Digest::kCheckpointInterval).
   // Comparing these values shows roughly where two runs begin to differ.
   std::vector<uint64_t> checkpoints;
-  // For each event: the low 16 bits of the run's hash (`digest`) after that event. Comparing these
-  // values shows at which event two runs begin to differ. The last element also includes the final
-  // state of all nodes.
+  // The low 16 bits of the run's hash (`digest`) after each event. Comparing these values shows at
+  // which event two runs begin to differ. One more value at the end covers the final state of the
+  // nodes.
   std::vector<uint16_t> marks;
   uint64_t event_count = 0;
   Duration sim_time{0};
   SimClients::Counts ops;
-  // How many log entries were committed by the end of the safety phase, which is the first part of
-  // the run. If a violation ended the run earlier, this is the number at that moment.
+  // How many log entries were committed when the time for faults (the safety phase) ended, or when
+  // a violation ended the run before that.
   uint64_t committed_count = 0;
   // The virtual time in milliseconds at which a node first became leader, or -1 if that never
   // happened.
@@ -119,16 +118,16 @@ struct RunResult {
   // The leader at the end of the safety phase, or kNoNode if there was none. The safety phase is
   // the first part of a run, in which faults happen.
   NodeId safety_leader;
-  // How many notes (trace events of nodes) of each kind were reported. The index is the NoteKind.
+  // For each NoteKind: how many trace events of this kind the nodes have reported.
   std::vector<uint64_t> notes;
   // For each FaultKind: how many faults of this kind actually happened.
   std::vector<uint64_t> faults_fired;
   // The pairs of fault kinds that were active at the same time. They show which combinations of
   // faults the run has tested (see FaultRunner::coincided()).
   std::set<std::pair<FaultKind, FaultKind>> faults_coincided;
-  // How many faults of the plan had no effect. There are three possible reasons: their condition
-  // never became true, there was nothing that they could act on, or the disk call or message that
-  // they waited for never came. The count is complete at the end of the safety phase.
+  // How many faults of the plan had no effect. For example, a fault may have waited for a condition
+  // that never became true, or its target may already have been down. The count is complete when
+  // the time for faults is over.
   uint64_t faults_idle = 0;
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
@@ -147,8 +146,8 @@ struct RunResult {
   // the clients performed, and when the faults began. Another run can repeat these choices from the
   // record. Filled only if RunSpec::record is true.
   RunRecord record;
-  // The requests of the clients, and the answers that they received. Empty if the state machine
-  // does not consist of counters.
+  // The requests of the clients, and the answers that they received. Filled only if the run uses
+  // the counter state machine.
   History history;
 };
 
@@ -166,8 +165,8 @@ class World {
   // Returns the record that says which event of the run led to which other event.
   // REQUIRES: RunSpec::explain is true.
   const Story& story() const { return *story_; }
-  // Returns the result of a run that a failed CHECK has aborted. The result reports the failure as
-  // a violation, with "check" as the name of the oracle. `message` is the message of the CHECK.
+  // Returns the result of a run that was aborted because a CHECK failed with this `message`. The
+  // result reports the failure as a violation, found by the oracle "check".
   RunResult result_of_failed_check(const std::string& message);
 
  private:
@@ -187,7 +186,7 @@ class World {
   void fill_counts();
   bool over() const { return phase_ == Phase::kDone || oracles_.violation().has_value(); }
 
-  // ---- world_trail.cpp: the digest of each event as text, to compare two runs
+  // ---- world_trail.cpp: writes hashes of the run to a file, so that two runs can be compared
   std::string describe(const Event& event) const;
   void print_trail();
 
@@ -211,8 +210,7 @@ class World {
   RunResult result_;
 
   Phase phase_ = Phase::kSafety;
-  // A run can switch to a second random seed at a given time (see RunSpec::redraw). True once this
-  // has happened.
+  // True once the run has switched to its second random seed (see RunSpec::redraw).
   bool is_redrawn_ = false;
   uint64_t event_count_ = 0;
   // The message that is being delivered. This is a member, and not a local variable, so that its

@@ -1,7 +1,9 @@
-// This file writes the trail of a run: a text file that shows, at regular intervals, a hash of
-// everything that has happened so far. For a chosen range of events, it shows the hash and a
-// description after every event. If two runs should be equal but are not, the first differing line
-// of their trails shows where they diverge.
+// This file writes the trail of a run: a text file with hashes of everything that has happened so
+// far. If two runs should be equal but are not, the first differing line of their trails shows
+// where they diverge.
+//
+// Normally, a hash is written at regular intervals. For a chosen range of events, each event gets a
+// hash and a description.
 #include <fmt/format.h>
 
 #include <utility>
@@ -34,8 +36,9 @@ std::string_view kind_name(EventKind kind) {
 
 }  // namespace
 
-// Returns a description of the event for the trail, such as "at 5000 ns: n1 timer".
-// REQUIRES: the event has not been handled yet, because handling it removes its message.
+// Returns a short description of the event, such as "at 5000 ns: n1 timer".
+// REQUIRES: the event has not been handled yet. Afterwards, the network no longer stores the
+// message that the event delivers.
 std::string World::describe(const Event& event) const {
   const auto ns = event.at.time_since_epoch().count();
   std::string who = fmt::format("n{}", event.who + 1);
@@ -66,10 +69,9 @@ std::string World::describe(const Event& event) const {
   return fmt::format("at {} ns: {} {}", ns, who, what);
 }
 
-// Writes a hash of the run so far to the file RunSpec::trail, as the line "trail EVENT DIGEST".
-// Normally, this is done after every 64th event (Digest::kCheckpointInterval). For the events from
-// RunSpec::trail_first to trail_last, it is done after each event, and the line also describes the
-// event.
+// Writes a hash of the run so far to the file RunSpec::trail, so that two runs can be compared.
+// Normally, only every 64th event gets a line ("trail EVENT DIGEST"). From RunSpec::trail_first to
+// trail_last, every event gets a line, which also describes the event.
 void World::print_trail() {
   if (described_.empty()) return;
   const std::string described = std::exchange(described_, "");

@@ -3,9 +3,9 @@
 
 namespace tally::sim {
 
-// Checks the results of the run: first the answers that clients received, and then whether the run
-// proves anything at all. If a violation was already reported, this function only completes the
-// history, so that people can see what the clients did.
+// Decides the verdict on the run. Checks the answers that the clients received, and then whether
+// enough has happened for the run to prove anything. If there is already a violation, both checks
+// are skipped, but the clients' history is still completed for people to read.
 void World::judge() {
   clients_.finish();
   cluster_->finish_local_reads();

@@ -45,9 +45,8 @@ def lines_of(operations):
 
 FINE = [add(1, 1, 0, 10, 1, 1), get(2, 1, 20, 30, 1)]
 STALE = [add(1, 1, 0, 10, 1, 1), get(2, 1, 20, 30, 0)]
-# The get returns 2, but the only answered increment added 1. So the unanswered increment by 1
-# (client 2) must have been applied before the get. The unanswered increment by 7 (client 3) cannot
-# have been applied before the get.
+# A correct history with two unanswered increments, +1 and +7. The get returns 2, and the only
+# answered increment added 1. So the +1 was applied before the get, and the +7 was not.
 AMBIGUOUS = [add(1, 1, 0, 10, 1, 1), unknown(2, 1, 5, 1), unknown(3, 1, 5, 7),
              get(4, 1, 20, 30, 2)]
 
@@ -156,9 +155,9 @@ class Verdicts(unittest.TestCase):
         for counter_number in range(20 if os.environ.get("TALLY_SANITIZE") else 60):
             for exit_code, history in histories.items():
                 operations = both_signs if counter_number % 2 else AMBIGUOUS
-                # In the history that must give exit code 1, put the first wrong answer into counter
-                # 17, and more wrong answers into later counters. The output must always name
-                # counter 17, no matter how many threads check the counters.
+                # This history must be a violation. Put wrong answers into counter 17 and into later
+                # counters. The output must name counter 17, the first of them, however many threads
+                # the checker uses.
                 if exit_code == 1 and counter_number >= 17:
                     operations = STALE if counter_number % 3 else both_signs[:3]
                 if exit_code == 4 and counter_number % 5 == 3:
@@ -189,8 +188,8 @@ class Verdicts(unittest.TestCase):
 
     @unittest.skipIf(os.environ.get("TALLY_SANITIZE"), "a sanitizer needs its own address space")
     def test_memory_is_bounded_like_states(self):
-        # Without a memory limit, the search would need more than a gigabyte, although it visits
-        # only a small part of the 50,000,000 states that are allowed.
+        # These histories would need more than a gigabyte of memory, long before the search reaches
+        # its limit of 50,000,000 states. So the memory limit must stop it.
         for operations in (far_sums(30), far_sums(1000)):
             result = self.run_within_150_mb(operations, "--memory", "32")
             self.assertEqual(result.returncode, 4, result.stdout + result.stderr)
@@ -206,10 +205,9 @@ class Verdicts(unittest.TestCase):
 
     def test_every_unknown_says_why(self):
         chain = [unknown(10 * i + k, 1, 0, 2 ** k, upper=10**9) for i in range(9) for k in range(9)]
-        # Build a history that is too hard for the checker's small budget. It has many rejected
-        # increments, and each rejection is correct only if the counter was already high enough. For
-        # each of them, the checker must search for unanswered increments that could have raised the
-        # counter so far.
+        # Build a history that is too hard to check with a small budget. It has 30 increments that
+        # were rejected because the counter was too high. For each one, the checker must search for
+        # unanswered increments that could have raised the counter that far.
         for j in range(30):
             chain += [operation(1000 + j, 1, 5, 10 + 2 * j, delta=10**9 - 400 - 37 * j, upper=10**9,
                                 status="rejected", reason="bounds"),
@@ -232,9 +230,9 @@ class Verdicts(unittest.TestCase):
         self.assertIn("18446744073709551615", result.stdout)
 
     def test_clock_error_widens_intervals(self):
-        # In STALE, an increment returns at time 10, but a get that begins at time 20 does not see
-        # it. This is a violation, unless the clocks may be wrong by at least 5. Then both times
-        # could really be 15, and the get could have come first.
+        # In the history STALE, a get that begins at time 20 misses an increment that returned at
+        # time 10. This is allowed only if the clocks may be wrong by 5 or more, because both times
+        # could then really be 15.
         self.assertEqual(run(STALE, "--max-clock-error", "4").returncode, 1)
         self.assertEqual(run(STALE, "--max-clock-error", "5").returncode, 0)
 
@@ -284,9 +282,8 @@ class Output(unittest.TestCase):
         said = run(bounded).stdout
         self.assertIn("by their bounds none goes beyond 8: client 1 seq 1", said)
         self.assertNotIn("no unanswered one was sent", said)
-        # The value jumps from 0 to 5 and from 5 to 10, although no increment was answered. The
-        # unanswered increments by 2, 3 and 3 can explain the first jump, but then not enough of
-        # them are left for the second one.
+        # Two gets return 5 and then 10. The only increments are three unanswered ones, by 2, 3 and
+        # 3. The first get needs 2 + 3, which leaves too little for the second get.
         both = [unknown(1, 1, 0, 2), unknown(2, 1, 0, 3), unknown(3, 1, 0, 3), get(4, 1, 1, 2, 5),
                 get(5, 1, 3, 4, 10)]
         said = run(both).stdout
@@ -328,9 +325,8 @@ class Refusals(unittest.TestCase):
         self.refused(bad_name, ":1: unknown field `x?[31m`")
 
     def test_the_first_of_several_is_named(self):
-        # The error message must name the first wrong line of the file, which is line 2. The checker
-        # examines the operations client by client, so the first error that it meets is that of
-        # client 1, in line 6.
+        # Lines 2, 4 and 6 are wrong. The error message must name line 2, although the checker goes
+        # through the clients in order, and so finds client 1's error in line 6 first.
         lines = [add(9, 1, 0, 1, 1, 1), add(9, 1, 2, 3, 1, 2), add(8, 1, 0, 9, 1, 3),
                  add(8, 2, 5, 9, 1, 4), add(1, 1, 0, 1, 1, 5), add(1, 1, 2, 3, 1, 6)]
         self.refused(lines_of(lines) + "oops\n", "history.jsonl:2: client 9", "twice")

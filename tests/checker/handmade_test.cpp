@@ -153,10 +153,9 @@ TEST(CheckerHandMade, ClockErrorWidens) {
   EXPECT_EQ(check_history(history, options).verdict, Verdict::kOk);
 }
 
-// Each increment here returns a value that it cannot have produced. For example, adding -1 gives
-// INT64_MAX only if the counter was INT64_MAX + 1 before. The checker must report a violation. If
-// it computed the earlier value in 64 bits, the result would wrap around to the counter's initial
-// value, and the history would look correct.
+// The checker must not be fooled by an overflow. For example, a counter starts at INT64_MIN, and
+// adding -1 returns INT64_MAX. This would look correct in 64-bit arithmetic, which wraps around,
+// but it is a violation.
 TEST(CheckerHandMade, NothingStartsFromOutside64Bits) {
   CheckOptions options;
   options.initial = std::numeric_limits<int64_t>::min();
@@ -178,9 +177,9 @@ TEST(CheckerHandMade, UnknownSaysWhereAndWhy) {
   EXPECT_EQ(check_history(history, {}).verdict, Verdict::kOk);
 }
 
-// The history has 50,000 increments by 3 and two increments by 2, all with an unknown outcome. A
-// get then returns a value that can only be explained if almost all of them were applied. The
-// checker must decide this without a separate search step or stack frame for each increment.
+// The history has about 50,000 unanswered increments, and a get whose result requires almost all of
+// them to have been applied. The checker must handle them in bulk. It must not need a search step
+// or a stack frame for each one.
 TEST(CheckerHandMade, AGapThatTakesThousands) {
   constexpr int64_t kThreeCount = 50'000;
   History history;
@@ -201,9 +200,9 @@ TEST(CheckerHandMade, AGapThatTakesThousands) {
   EXPECT_EQ(judge(3 * kThreeCount + 3), Verdict::kViolation) << "1 cannot be left out";
 }
 
-// The outcome of 40 increments is unknown. They can add up to so many different values that the
-// states of the search do not fit into the memory limit. The checker must then report this limit as
-// the reason why it could not decide.
+// When the checker runs out of memory, it must give this as the reason why it could not decide.
+// Here, 40 unanswered increments can add up to more different values than fit into the memory
+// limit.
 TEST(CheckerHandMade, MemoryRunsOutWithAReason) {
   History history;
   for (int64_t i = 0; i < 40; ++i) {
@@ -222,10 +221,10 @@ TEST(CheckerHandMade, MemoryRunsOutWithAReason) {
   }
 }
 
-// The history has 200 increments that were rejected because the counter was too high, and 1200
-// increments with an unknown outcome that could have raised it. The checker must decide quickly,
-// without explaining each rejection separately. This is possible because a counter that is high
-// enough for the most demanding rejection is high enough for all the others.
+// The history has 200 increments that were rejected because the counter was too high. The checker
+// must show that some of the 1200 unanswered increments could have raised it that far. To be fast,
+// it must do this only once, for the rejection that needs the highest value. That value explains
+// all the other rejections, too.
 TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   History history;
   for (int64_t i = 0; i < 1200; ++i) {
@@ -243,26 +242,26 @@ TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   EXPECT_LT(result.states_visited, 1000u);
 }
 
-// The culprits, which the checker blames for a violation, must be operations that contradict each
-// other. It is not enough to name whichever operations were in progress when the search got stuck.
+// When the checker finds a violation, it must blame the operations that contradict each other, and
+// not just those that were in progress when its search got stuck.
 TEST(CheckerHandMade, AViolationComesDownToWhatContradicts) {
   const History lost = parse_history("+1->1 [0,1]; +1->1 [0,1]; -1->0 [5,6]");
   const CheckResult result = check_history(lost, {});
   EXPECT_EQ(result.culprits, (std::vector<size_t>{0, 1})) << result.reason;
   EXPECT_TRUE(result.culprits_contradict);
-  // Three increments by 1 all return 1, so the counter must have gone back to 0 twice. But there is
-  // only one decrement. So the checker must blame all three increments.
+  // Three increments by 1 all return 1. This would require two decrements between them, but there
+  // is only one. The checker must blame all three increments.
   const History three = parse_history("+1->1 [0,1]; +1->1 [4,5]; -1->0 [2,9]; +1->1 [6,7]");
   EXPECT_EQ(check_history(three, {}).culprits, (std::vector<size_t>{0, 1, 3}));
-  // An increment by 1 is rejected at the value 3, although the result 4 would be within its bounds.
-  // The checker blames the rejection, but not the earlier increment that raised the counter to 3.
-  // Without that increment, the rejection could be correct. So `culprits_contradict` must be false.
+  // The counter is 3 and its upper bound is 5, so it is wrong to reject an increment by 1. The
+  // checker blames this rejection. But the rejection is wrong only in combination with operations
+  // that are not blamed, so `culprits_contradict` must be false.
   const History forced = parse_history("+3->3 [0,1]; rej+1<=5>=3 [5,6]; +2->5 [8,9]");
   const CheckResult late = check_history(forced, {});
   EXPECT_EQ(late.verdict, Verdict::kViolation);
   EXPECT_FALSE(late.culprits_contradict) << late.reason;
-  // All operations before the get are answered, and every possible order of them leads to the same
-  // value. This value is not 4. So the get, which returned 4, must be among the culprits.
+  // The four increments before the get leave the counter at 11, but the get returns 4. So the
+  // checker must blame the get.
   const History later = parse_history(
       "+5->5 [0,1]; -2->3 [2,3]; -1->2 [4,5]; +9->11 [6,7]; get->4 [8,9]; -1->10 [10,11]");
   const CheckResult found = check_history(later, {});

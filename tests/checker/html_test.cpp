@@ -73,8 +73,8 @@ TEST(CheckerHtml, AViolationMarksItsOperations) {
   const CheckResult result = check_history(history, {});
   ASSERT_EQ(result.verdict, CheckResult::Verdict::kViolation);
   const std::string page = picture(history);
-  // The page highlights each operation that the checker blames for the violation. One more
-  // highlight is the example in the page's legend.
+  // The page highlights each operation that the checker blames for the violation. The + 1 is for
+  // the sample highlight in the page's legend.
   EXPECT_EQ(count_of(" bad\"", page), result.culprits.size() + 1);
   EXPECT_EQ(count_of("step ", page.substr(page.find("<body"))), 1u) << "only the hint names steps";
 }

@@ -17,9 +17,9 @@ using Wide = __int128;
 constexpr int64_t kMin = std::numeric_limits<int64_t>::min();
 constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
 
-// Decides by brute force whether the operations of one counter are linearizable: it tries to
-// execute them in every possible order. It explores each set of executed operations only once,
-// because the counter's value does not depend on the order in which they were executed.
+// Decides by brute force whether the operations of one counter are linearizable, by trying every
+// order. To save time, it skips an order that begins with the same set of operations as an earlier
+// one, because the counter then has the same value.
 class CounterOracle {
  public:
   CounterOracle(std::vector<Operation> ops, const CheckOptions& options)
@@ -38,8 +38,8 @@ class CounterOracle {
     return mandatory(i) && Wide{*ops_[i].return_ns} + error < Wide{ops_[j].invoke_ns} - error;
   }
 
-  // Returns true if operation i can take effect when the counter has the value `value`. Sets
-  // `*after` to the new value.
+  // Executes operation i on a counter with the value `value`, and sets `*after` to the new value.
+  // Returns false if the operation cannot have been executed at this value.
   bool apply(size_t i, int64_t value, int64_t* after) const {
     const Operation& op = ops_[i];
     *after = value;
@@ -52,8 +52,8 @@ class CounterOracle {
     return true;
   }
 
-  // Returns true if the remaining operations can be completed in some order. `done` is a bit mask
-  // of the operations that have already taken effect.
+  // Returns true if there is a valid order for the remaining operations. `done` has a bit set for
+  // each operation that was already executed, and `value` is the counter's value after them.
   bool visit(size_t done, int64_t value) {
     if (visited_[done]) return false;
     visited_[done] = true;
@@ -130,9 +130,9 @@ std::vector<int64_t> draw_deltas(TestRandom& random) {
   return deltas;
 }
 
-// Chooses parameters for a history of the kind that the simulator records. All deltas have the same
-// sign, and each is a multiple of the smaller ones, as in 1, 10, 100. All increments have the same
-// bound.
+// Chooses settings for a random history that resembles the simulator's histories. All increments
+// have the same sign and the same bound, and their sizes are multiples of each other, such as 1, 10
+// and 100.
 Shape draw_simulator_shape(TestRandom& random) {
   static const std::vector<std::vector<int64_t>> kChains = {{1, 10, 100}, {1, 2, 4}, {1, 3, 9},
                                                             {1, 10},      {2, 4, 8}, {5}};
@@ -253,9 +253,8 @@ bool oracle_accepts(const History& history, const CheckOptions& options) {
 
 namespace {
 
-// Generates random operations and executes them one after the other. Each operation is invoked at a
-// random time before its execution, and returns at a random time after it. The history is therefore
-// linearizable.
+// Generates a linearizable history. It executes random operations one after the other, and gives
+// each an invocation time somewhat before its execution and a return time somewhat after it.
 void execute_all(TestRandom& random, const Shape& shape, TestCase& result) {
   std::vector<int64_t> points;
   for (int64_t i = 0; i < shape.op_count; ++i) points.push_back(random.between(0, shape.time_max));
@@ -290,9 +289,8 @@ TestCase make_small_case(uint64_t seed) {
   TestCase result;
   result.options.initial = draw_initial(random);
   if (random.chance(10)) result.options.max_clock_error_ns = random.between(1, 3);
-  // In half of the cases, let the checker's search keep only one or two states after each step. It
-  // then often drops the right state and has to backtrack, so even small histories test the
-  // backtracking.
+  // In half of the cases, let the checker follow only one or two possible orders at a time. It then
+  // often guesses wrong, so even small histories test its backtracking.
   if (random.chance(50)) result.options.beam_width = static_cast<size_t>(random.between(1, 2));
   const Shape shape = draw_shape(random, result.options.initial, random.chance(30));
   execute_all(random, shape, result);

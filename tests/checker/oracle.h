@@ -47,10 +47,9 @@ struct TestCase {
 // result is deterministic for each seed.
 TestCase make_small_case(uint64_t seed);
 
-// Generates a linearizable random history of `op_count` operations. If `like_simulator` is true, it
-// is of the kind that the simulator records: the deltas of a counter have the same sign, each is a
-// multiple of the smaller ones (as in 1, 10, 100), and all increments of the counter have the same
-// bound.
+// Generates a random, linearizable history of `op_count` operations. If `like_simulator` is true,
+// it resembles the simulator's histories: all increments of a counter have the same sign and the
+// same bound, and their sizes are multiples of each other, such as 1, 10 and 100.
 TestCase make_long_case(uint64_t seed, int64_t op_count, bool like_simulator);
 
 // Formats the history and its options as text, for the messages of failing tests.

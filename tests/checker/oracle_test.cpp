@@ -33,11 +33,12 @@ bool agrees(const TestCase& small) {
   return result.verdict == (accepted ? Verdict::kOk : Verdict::kViolation);
 }
 
-// Returns a copy of the history for testing whether the checker has blamed the right operations,
-// the `culprits`, for a violation. Only the culprits keep their answers in the copy. If they really
-// contradict each other, the copy is still a violation.
+// Returns a copy of the history in which only the `culprits`, the operations that the checker
+// blames for a violation, keep their answers. If the checker is right, the copy is still a
+// violation.
 //
-// Other operations that may have changed the counter get an unknown outcome. The rest are removed.
+// All other increments that may have been applied get an unknown outcome. The remaining operations
+// are removed.
 TestCase with_only_culprits(const TestCase& small, const std::vector<size_t>& culprits) {
   TestCase open = small;
   open.history.clear();
@@ -80,9 +81,8 @@ std::string disagreement(const TestCase& small, uint64_t seed) {
          to_text(least.history, least.options);
 }
 
-// The history that is currently being judged, with its options. The checker verifies its own
-// linearizations with a CHECK, which ends the process if it fails. print_case_and_abort() then
-// prints this history, so that a developer can repeat the failure.
+// The test case that is being checked. If a CHECK fails inside the checker, print_case_and_abort()
+// prints this case, so that a developer can repeat the failure.
 const TestCase* current_case = nullptr;
 
 void print_case_and_abort(const std::string& message) {
@@ -127,7 +127,8 @@ TEST(CheckerOracle, AgreesOnSmallHistories) {
   // quarters of the random histories must be linearizable.
   EXPECT_GT(accepted_count, count / 4);
   EXPECT_LT(accepted_count, count / 4 * 3);
-  // For most violations, the checker must find a few operations that contradict each other.
+  // For more than half of the violations, the checker must be able to name the operations that
+  // contradict each other.
   EXPECT_GT(contradiction_count, (count - accepted_count) / 2);
   RecordProperty("accepted", std::to_string(accepted_count));
 }

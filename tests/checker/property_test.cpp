@@ -154,9 +154,9 @@ RC_GTEST_PROP(CheckerProperty, CountersSideBySideAreJudgedOneByOne, ()) {
   RC_ASSERT((verdict_of(test) == Verdict::kOk) == both_ok);
 }
 
-// A caller can judge the counters in any order, and may continue to judge counters after a
-// violation was found. The result must not depend on this, even if several counters are violations
-// or undecided.
+// The checker's result must not depend on the order in which it checks the counters, even if
+// several of them are violations or undecided. This test checks them in reverse order, without
+// stopping at the first violation.
 RC_GTEST_PROP(CheckerProperty, TheOrderInWhichCountersAreJudgedChangesNothing, ()) {
   TestCase test = any_case();
   for (uint64_t i = 1; i <= 4; ++i) {
@@ -182,8 +182,9 @@ RC_GTEST_PROP(CheckerProperty, TheOrderInWhichCountersAreJudgedChangesNothing, (
   RC_ASSERT(after.linearization == before.linearization);
 }
 
-// The checker may use up its search budget at any point. It must then either give the same verdict
-// as with a large budget, or report that the history is undecided and name some operations.
+// The checker may run out of its search budget at any point. This must never lead to a wrong
+// verdict. The checker must either give the correct one, or say "undecided" and name some of the
+// operations involved.
 TEST(CheckerBudgets, EndAnywhere) {
   uint64_t undecided_count = 0;
   for (uint64_t seed = 0; seed < effort(20'000); ++seed) {
@@ -201,9 +202,8 @@ TEST(CheckerBudgets, EndAnywhere) {
   EXPECT_GT(undecided_count, effort(2000));
 }
 
-// Gives the checker long histories that are all linearizable. It must accept those that resemble
-// the simulator's histories. The others can be much harder to check, so the checker may give up on
-// them, but it must never report a violation.
+// Gives the checker long, correct histories. It must accept those that resemble the simulator's. On
+// harder ones it may give up, but it must never report a violation.
 TEST(CheckerLongHistories, LinearizableOnesAreNeverViolations) {
   uint64_t undecided_count = 0;
   for (uint64_t seed = 0; seed < effort(300); ++seed) {
@@ -242,9 +242,8 @@ TEST(CheckerLongHistories, ManyNamesAndOperations) {
   EXPECT_EQ(std::count(result.culprits.begin(), result.culprits.end(), size_t{12'345}), 1);
 }
 
-// This history is long enough for the search to sort it with a radix sort, which takes linear time.
-// To make sorting difficult, some times are negative, many times are equal, and the operations are
-// in random order.
+// Tests the radix sort that the checker uses for long histories. To make sorting difficult, the
+// operations are in random order, some times are negative, and many times are equal.
 TEST(CheckerLongHistories, BothSignsFromLinesInNoOrder) {
   constexpr int64_t kCount = 12'000;
   History history;
@@ -268,9 +267,9 @@ TEST(CheckerLongHistories, BothSignsFromLinesInNoOrder) {
   EXPECT_EQ(check_history(history, {}).verdict, Verdict::kViolation);
 }
 
-// The checker must accept a correct history even if it has to free memory during its search. This
-// history has so many possible orders that the search must discard its records of older states. The
-// second check has a limit of only 6 MiB, so the search also keeps fewer points to backtrack to.
+// The checker must accept a correct history even if it runs short of memory. This history has so
+// many possible orders that the search has to forget states that it has already visited. The test
+// then checks it again with only 6 MiB, which also leaves the search fewer points to backtrack to.
 TEST(CheckerLongHistories, ManyOrdersToForget) {
   TestRandom random(7);
   History history;

@@ -7,9 +7,11 @@
 namespace tally::sim::checker {
 namespace {
 
-// Returns three increments: one that took the counter from 0 to 5, and two with an unknown outcome,
-// +1 and -1. Applying both +1 and -1 first is a useless detour for the search, because it leads
-// back to 0.
+// Returns three increments:
+// - an answered one, which took the counter from 0 to 5,
+// - +1 and -1, both with an unknown outcome.
+//
+// The search gains nothing by applying both +1 and -1, because they cancel each other out.
 CounterOps ops_with_a_detour() {
   CounterOps ops;
   ops.completed.push_back({.pre = 0, .post = 5, .invoke = 0, .ret = 10, .index = 0});
@@ -20,8 +22,8 @@ CounterOps ops_with_a_detour() {
   return ops;
 }
 
-// Removes the search states before position `first` from `layer`. Also empties the layer's hash
-// table, because its entries would refer to the old positions.
+// Removes the first `first` search states from `layer`. This moves the remaining states, so the
+// hash table that points to them is emptied, too.
 void keep_from(Layer& layer, size_t first, size_t class_count) {
   layer.states.erase(layer.states.begin(), layer.states.begin() + static_cast<ptrdiff_t>(first));
   layer.used.erase(layer.used.begin(),
@@ -36,8 +38,8 @@ class CheckerStates : public testing::Test {
   void SetUp() override {
     next_.clear();
     space_.make_start(direct_);
-    // Build the state in which both unanswered increments, +1 and -1, have been applied. Its value
-    // is 0 again.
+    // Build the search state in which the unanswered increments +1 and -1 have both been applied,
+    // so that the counter is back at 0.
     detour_ = direct_;
     space_.expand_closure(detour_, 0);
     keep_from(detour_, 1, kClassCount);
@@ -79,9 +81,11 @@ TEST_F(CheckerStates, VariantsBeyondTheLimitAreDropped) {
   EXPECT_EQ(next_.states.size(), 1u);
 }
 
-// Returns four increments: one that took the counter from 3 to 5, and three increments by 1 with an
-// unknown outcome. The counter starts at 0, so it can only have reached 3 if all three were applied
-// first. The last of the three is invoked at the time `last_invoke`.
+// Returns four increments of a counter that starts at 0:
+// - an answered one, which took the counter from 3 to 5,
+// - three unanswered increments by 1, which are all needed to get the counter to 3.
+//
+// The last increment by 1 is invoked at the time `last_invoke`.
 CounterOps ops_behind_three(int64_t last_invoke) {
   CounterOps ops;
   ops.completed.push_back({.pre = 3, .post = 5, .invoke = 0, .ret = 10, .index = 0});
@@ -95,9 +99,8 @@ CounterOps ops_behind_three(int64_t last_invoke) {
   return ops;
 }
 
-// Returns how many states the checker finds in its first search step for the history from
-// ops_behind_three(). The result is 1 if the three increments by 1 can all be applied before the
-// increment from 3 to 5, and otherwise 0.
+// Runs one step of the checker's search on the increments from ops_behind_three(). Returns 1 if the
+// search finds a valid order for them, and 0 if it does not.
 size_t several_lead_up(int64_t last_invoke) {
   const CounterOps ops = ops_behind_three(last_invoke);
   const CheckOptions options;
@@ -108,9 +111,8 @@ size_t several_lead_up(int64_t last_invoke) {
   next.clear();
   space.make_start(start);
   space.expand_directed(start, 0, false, next);
-  // The counter starts at 0, and the answered increment went from 3 to 5. So all three increments
-  // by 1 must come before it. With `several` set to false, the call above tries only one of them,
-  // and finds no new state.
+  // Three increments by 1 are needed to get the counter from 0 to 3. The call above was allowed to
+  // apply only one (`several` is false), so it finds nothing.
   EXPECT_TRUE(next.states.empty());
   space.expand_directed(start, 0, true, next);
   for (const State& state : next.states) {
@@ -122,8 +124,8 @@ size_t several_lead_up(int64_t last_invoke) {
 
 TEST(CheckerDirectedSteps, EqualOnesAreUsedTogether) {
   EXPECT_EQ(several_lead_up(0), 1u);
-  // The increment from 3 to 5 returns at time 10, and needs three increments by 1 before it. This
-  // is still possible if the last of the three is invoked at time 10, but not at time 11.
+  // The increment from 3 to 5 returns at time 10. The three increments by 1 must come before it, so
+  // the last of them may be invoked at time 10, but no later.
   EXPECT_EQ(several_lead_up(10), 1u);
   EXPECT_EQ(several_lead_up(11), 0u);
 }

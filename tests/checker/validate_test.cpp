@@ -51,8 +51,8 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   EXPECT_EQ(validate_history(history), "");
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) is open");
-  // The operations of one client must not overlap, and operation 0 never ends. So operation 1 is
-  // valid only if it is over by the time that operation 0 begins, which is time 0.
+  // A client's operations must not overlap. Operation 0 begins at time 0 and never ends, so
+  // operation 1 is valid only if it is already over at time 0.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");
@@ -146,10 +146,10 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // verify_linearization() must reject an order that mixes the operations of different counters,
-  // because it starts again from 0 at every change of counter. Here, the order is: increment a
-  // counter, do something on another counter, and read 0 from the first counter. Without this rule,
-  // the wrong answer 0 would look correct.
+  // verify_linearization() requires each counter's operations to be listed together, because it
+  // starts from 0 whenever the counter changes. This order increments counter A, switches to
+  // counter B, and then reads 0 from A. It must be rejected, or the wrong answer 0 would look
+  // correct.
   history_[1].value = 0;
   expect_wrong({0, 3, 1}, "do not stand together");
 }

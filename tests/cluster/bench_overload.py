@@ -26,26 +26,27 @@ CONFIG = (f"snapshot_log_bytes: {SNAPSHOT_LOG_BYTES}\nkept_log_bytes: {KEPT_LOG_
 # Each node has two queues of messages for each of the other two nodes, and each queue may contain
 # up to 16 MiB (net/README.md).
 PEER_QUEUES_BYTES = 2 * 2 * 16 * MIB
-# The size of a log entry in memory has two parts:
-# - ENTRY_BYTES is the overhead: 48 bytes in a deque (core/raft/entry.h), and a few bytes for
-#   malloc.
-# - ENTRY_DATA_BYTES is the smallest size of the data: at least 20 bytes for the counter's name in
-#   this test, and at least 12 for the rest of the command (core/counter/command.proto).
+# How much memory a log entry needs:
+# - ENTRY_BYTES is the fixed overhead: 48 bytes for the entry itself (core/raft/entry.h), and a few
+#   for malloc.
+# - ENTRY_DATA_BYTES is the minimum size of its data: 20 bytes for the counter's name, and 12 for
+#   the rest of the command (core/counter/command.proto).
 ENTRY_BYTES, ENTRY_DATA_BYTES = 56, 32
-# The memory that memory_bound() allows for each request that waits in a node, and for each answer
-# that a client has not read yet.
+# How many bytes a node may use for each waiting request, and for each answer that a client has not
+# read yet.
 WAITING_BYTES, ANSWER_BYTES = 1024, 512
-# How long it may take to write a snapshot. The log keeps growing during this time, so it becomes
-# larger than the size at which the snapshot was started.
+# The time that a node is assumed to need for writing a snapshot. Its log keeps growing during this
+# time, so the limit on its memory must allow for the extra entries.
 SNAPSHOT_SECONDS = 1
 
 NOT_APPLIED = ("-TRYAGAIN NOT_APPLIED", "-CLUSTERDOWN NOT_APPLIED")
 SUSTAINED_SECONDS = 3
-# The number of clients that use Tally's own protocol, and how many requests each has in flight. 256
-# x 64 requests exceed WAITING_MAX and overload a node. Half as many clients stay below that limit.
+# The load that overloads a node through Tally's own protocol: 256 clients with 64 requests in
+# flight each. That is more than WAITING_MAX requests. Half as many clients do not overload the
+# node.
 NATIVE_CLIENTS, NATIVE_PIPELINE = 256, 64
-# 1000 Redis clients overload a node, whereas 128 do not. Each client sends crowd.BATCH requests at
-# a time.
+# The number of Redis clients that overloads a node, and a number that it can still handle. Each
+# client sends crowd.BATCH requests at a time.
 REDIS_CLIENTS, REDIS_SUSTAINED_CLIENTS = 1000, 128
 IDLE, BUSY = 10_000, 1000
 IDLE_BYTES, BUSY_RATIO = 2048, 0.7
@@ -53,14 +54,13 @@ IDLE_BYTES, BUSY_RATIO = 2048, 0.7
 # and 10 ask for the status in Tally's own protocol.
 SLOW = (20, 2, 10)
 SLOW_BEGINS = 10 ** 18
-# The time within which a node must disconnect a client that does not read its answers. The node
-# does so when too many answers pile up, or when the client has been inactive for 10 seconds. It
-# checks once per second (net/README.md), so 13 seconds are enough.
+# A node must disconnect a client that does not read its answers within this time. The node's own
+# timeout is 10 seconds (net/README.md), and the other 3 seconds are a safety margin.
 CUT_OFF_SECONDS = 13
 BESIDE_SECONDS = 1
-# How much memory the node may use for clients that do not read their answers. All Redis clients
-# share REDIS_BYTES. Each client that speaks Tally's own protocol gets NATIVE_BYTES, which is enough
-# for its unread answers plus the new answers from one iteration of the node's event loop.
+# How much memory a node may use for answers that its clients do not read:
+# - REDIS_BYTES for all Redis clients together.
+# - NATIVE_BYTES for each client that uses Tally's own protocol.
 REDIS_BYTES, NATIVE_BYTES = 256 * MIB, 8 * MIB
 SPARE_BYTES = 16 * MIB
 
@@ -190,8 +190,8 @@ def slow_readers(tally, binaries):
     hello, question = crowd.native_words(binaries / "tallyctl", tally.leader)
     before = crowd.resident_bytes(pid)
     # Give the counter a 19-digit value, so that the answers are long and fill the buffers sooner.
-    # Most of the clients only read. Increments would make the log grow, and its memory could not be
-    # told apart from that of the answers.
+    # Most clients send GET rather than INCR, because a growing log would hide how much memory the
+    # answers need.
     ask_redis(port, "INCRBY", "slow", str(SLOW_BEGINS))
     with contextlib.ExitStack() as stack:
         readers = [stack.enter_context(crowd.SlowReaders(*each)) for each in (

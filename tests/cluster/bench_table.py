@@ -21,9 +21,8 @@ class Goal:
     line `row`.
     """
     row: tuple  # the pair (load, system)
-    # A function that computes the figure for one round of the benchmark. Its arguments are the
-    # results of all rounds, and the number of the round. It raises KeyError if the necessary
-    # measurements are missing.
+    # figure(results, round) computes the value of this figure for one round of the benchmark. It
+    # raises KeyError if a measurement that it needs is missing.
     figure: Callable
     unit: str
     sign: str = ""  # ">=" or "<="; "" if there is no goal

@@ -56,9 +56,8 @@ class Chaos:
     def summary(self):
         return {"faults": self.faults, "bench": self.bench, "check": self.verdict}
 
-    # ---- Faults. The functions that are listed in `self.faults` cause one fault each, wait for a
-    # while, and repair it. They return True if the fault had a visible effect. The other functions
-    # help them.
+    # ---- Faults and their helper functions. Each fault function causes a fault, waits for a while,
+    # and then repairs it. It returns True if the fault had a visible effect.
 
     def hold(self, least=0.1, most=1.2):
         time.sleep(self.random.uniform(least, most))

@@ -30,13 +30,13 @@ from bench_systems import Etcd, Redis, Tally  # noqa: E402
 from bench_table import Goal, number, spread, table  # noqa: E402
 from cluster import Failure, expect  # noqa: E402
 
-# redis-benchmark runs INCR with these numbers: (connections, commands in each pipeline).
+# The loads for measuring INCR with redis-benchmark. Each pair is (number of connections, commands
+# in flight per connection).
 LEVELS = [(1, 1), (16, 1), (64, 1), (256, 1), (1, 16), (16, 16), (64, 16), (256, 16)]
 GET_CONNECTIONS = 64
-# The loads for comparing Tally with etcd. Each key is the total number of operations in flight,
-# which is the same for both systems. The value says how Tally's clients share them: (4, 16) means 4
-# clients with 16 operations each. There are at most four clients, because etcd becomes slower with
-# more connections.
+# The loads for comparing Tally with etcd. For example, `64: (4, 16)` means 64 operations in flight,
+# sent by 4 clients with 16 operations each. No load has more than four clients, because more
+# connections make etcd slower.
 NATIVE = {1: (1, 1), 64: (4, 16), 256: (4, 64)}
 
 TALLY, FOLLOWER, REDIS, ETCD = "tally x3", "tally follower", "redis x1", "etcd x3"
@@ -117,9 +117,9 @@ class Bench:
         self.arguments = arguments
         self.binaries = arguments.binaries
         self.home = home
-        # Maps each pair (load, system) to a list with one result for each round. The extra entry
-        # "floors" holds the latencies of a bare disk sync and a bare network round trip on this
-        # machine.
+        # The measurements: for each pair (load, system), a list with one result per round. The
+        # special key "floors" holds this machine's raw latencies for a disk sync and a network
+        # round trip.
         self.results = {}
         self.missing = []  # measurements that were not possible, and the reasons
         self.has_redis = shutil.which("redis-server") and shutil.which("redis-benchmark")

@@ -26,7 +26,8 @@ from cluster import Failure, expect  # noqa: E402
 OLD, NEW = "old", "new"
 SIMULATOR = "simulator: events per CPU second"
 NATIVE = "own protocol, 4 connections x 64 in flight: increments per second"
-# redis-benchmark runs with these numbers: (connections, increments in flight per connection).
+# The loads for redis-benchmark. Each pair is (number of connections, increments in flight per
+# connection).
 REDIS_LEVELS = {
     "Redis protocol, 64 connections x 1: increments per second": (64, 1),
     "Redis protocol, 16 connections x 16: increments per second": (16, 16),
@@ -44,8 +45,8 @@ def median_interval(values):
     """
     ordered = sorted(values)
     count = len(ordered)
-    # Each value is below the true median with a probability of 1/2. So the number of such values is
-    # binomially distributed, and its standard deviation is sqrt(count) / 2.
+    # The number of values below the true median is like the number of heads in `count` coin tosses.
+    # Its standard deviation is sqrt(count) / 2, and 1.96 standard deviations give 95 % confidence.
     margin = 1.96 * math.sqrt(count) / 2
     low = max(0, math.floor(count / 2 - margin))
     high = min(count - 1, math.ceil(count / 2 + margin))

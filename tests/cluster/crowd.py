@@ -15,8 +15,8 @@ import time
 
 from cluster import Failure, expect
 
-# The limit of open files that a node needs for 11,000 Redis connections. It uses at most half of
-# its files for Redis clients.
+# How many files a node must be allowed to open to serve 11,000 Redis connections. The number is so
+# high because a node gives at most half of its files to Redis clients.
 FILES = 32_768
 BATCH = 63  # how many increments a client sends at once
 
@@ -128,8 +128,8 @@ class SlowReaders:
     def __init__(self, port, count, question, greeting=b""):
         self.question = question * max(1, 16_384 // len(question))
         self.taken_at = {}  # when the node last accepted data, by connection
-        # The node first stops reading the requests of these clients, and later disconnects them.
-        # This is the longest time between the two steps for any client, in seconds.
+        # The longest time, in seconds, from when the node stopped reading a client's requests until
+        # it disconnected that client.
         self.stalled = 0
         for _ in range(count):
             connection = connect(port, small=True)
@@ -163,8 +163,8 @@ class SlowReaders:
 class CutOff:
     """What happened to the clients that never read, and to another client at the same time."""
     left: int  # clients that were not disconnected in time
-    # How long the node took to disconnect a client after it had stopped reading that client's
-    # requests. This is the longest such time, in seconds.
+    # The longest time, in seconds, from when the node stopped reading a client's requests until it
+    # disconnected that client.
     stalled: float
     served: int  # how many increments of another, normal client were answered
     longest: float  # the longest latency of these increments, in seconds
@@ -205,9 +205,8 @@ class Increments:
             connection.setblocking(False)
             self.connections[connection.fileno()] = connection
         self.free = collections.deque(self.connections)
-        # For each connection that waits for answers to a batch: when the batch was sent, how many
-        # answers are missing, and how many increments were accepted so far. The key is the file
-        # descriptor.
+        # The batches of increments that are not fully answered yet, by file descriptor. Each value
+        # is a list: [time of sending, number of missing answers, number of accepted increments].
         self.batches = {}
         self.rests = {}  # the incomplete answer at the end of the data, by file descriptor
         self.accepted = 0

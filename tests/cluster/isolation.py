@@ -61,9 +61,10 @@ class Wires:
         run("ip", "addr", "add", f"{self.HOST}/24", "dev", "tally")
         run("ip", "link", "set", "tally", "up")
         for node in ids:
-            # `holder` is a process that keeps the node's namespace alive even while the node is
-            # down. It prints an empty line when the namespace exists. Wait for this line before
-            # moving the virtual link, because the link would otherwise stay in the old namespace.
+            # Start a process that creates the node's network namespace, and keeps it alive even
+            # while the node is down. The process prints an empty line once the namespace exists.
+            # Wait for this line, because the code below moves a network interface into the
+            # namespace.
             holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec sleep infinity"],
                                       stdout=subprocess.PIPE)
             holder.stdout.readline()

@@ -79,8 +79,8 @@ def has_unsynced(log, directory):
 def forget_writes(notes, directory, draw, tail):
     covered = synced(notes)
     files = by_inode(directory)
-    # Choose which unsynced writes are lost. If `tail` is true, all of them are lost from a random
-    # point in time onwards. Otherwise, each unsynced sector is lost with a probability of 1/2.
+    # Choose which unsynced writes are lost. If `tail` is true, pick a random moment and lose all
+    # writes after it. Otherwise, lose each sector with a probability of 1/2.
     first = draw.randrange(len(notes) + 1) if tail else 0
     share = 1.0 if tail else 0.5
     touched = 0

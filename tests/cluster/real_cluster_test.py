@@ -117,9 +117,9 @@ def test_a_key_counts_once():
         # A duration without a unit must be refused, because "24" could mean seconds or hours.
         said = cluster.ctl("inc", "stock", "--once", "new", "--for", "24", code=2).stderr
         expect("--for 24" in said and "unit" in said, said)
-        # A repeated increment with the same --once key gets the answer of the first attempt. Here,
-        # the first attempt is refused. So the second must be refused too, although the counter is
-        # now high enough, and the message must explain why.
+        # Repeating an increment with the same --once key returns the first answer. Here, the first
+        # attempt is refused, because the counter would fall below 0. The test then raises the
+        # counter. The second attempt must still be refused, and the message must explain why.
         refused = ("inc", "empty", "-1", "--once", "order-4711", "--min", "0")
         cluster.ctl(*refused, code=5)
         cluster.ctl("inc", "empty", "5")
@@ -134,16 +134,16 @@ def test_a_key_counts_once():
         said = json.loads(cluster.ctl("--json", *outcome, "order-4712", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
 
-        # The cluster forgets this key after 2 seconds, which is twice the time given with --for.
-        # The increment was applied, but the cluster no longer knows that. So `tallyctl outcome`
-        # must report "unknown", and must not claim that the increment was never applied.
+        # With `--for 1s`, the cluster forgets the idempotency key after two seconds. It then no
+        # longer knows that the increment was applied. `tallyctl outcome` must report "unknown", and
+        # not "never applied".
         cluster.ctl("inc", "other", "--once", "short", "--for", "1s")
         time.sleep(2.5)
         said = cluster.ctl("outcome", "other", "--once", "short", code=4).stdout
         expect(said.startswith("unknown: ") and "look at the counter" in said, said)
 
-        # All nodes store the keys of requests. So a repeated request is recognised even if the
-        # leader was killed.
+        # Every node stores the idempotency keys. So even after the leader is killed, the cluster
+        # must recognise a repeated request.
         cluster.kill(leader)
         expect(cluster.ctl(*order).stdout == "9\n", "the same order at another leader")
         late = cluster.ctl("inc", "stock", "-1", "--once", "order-4712", code=5).stderr
@@ -151,9 +151,9 @@ def test_a_key_counts_once():
         said = json.loads(cluster.ctl("--json", *outcome, "order-4711").stdout)
         expect(said["outcome"] == "applied" and said["value"] == 9 and said["index"] > 0, f"{said}")
 
-        # Kill another node, so that only one is left. This node cannot commit anything, so the
-        # outcome of the next increment stays unknown. The error message must contain the command
-        # that finds out the outcome later.
+        # Kill a second node. The last node cannot commit anything alone, so the outcome of the next
+        # increment is unknown. The error message must show a command with which the user can ask
+        # for the outcome later.
         another = cluster.wait_leader()
         last = next(node for node in cluster.ids if node not in (leader, another))
         cluster.kill(last)
@@ -347,9 +347,9 @@ def test_a_node_that_was_down_meets_new_members():
 
 
 def test_a_node_catches_up_through_old_lists_of_members():
-    # A node that catches up must stay connected to the leader, even while it reads old lists of
-    # members that do not contain this leader. Here, node 3 is down while nodes 4 and 5 are added,
-    # one after the other. It then gets the log from the new leader, node 5.
+    # Node 3 is down while nodes 4 and 5 join the group. It then gets the missing log entries from
+    # the new leader, node 5. On the way, it reads an old list of members that does not contain node
+    # 5. It must not disconnect from its leader because of this list.
     with Cluster(BIN, nodes=5, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
@@ -357,8 +357,8 @@ def test_a_node_catches_up_through_old_lists_of_members():
         for node in (4, 5):
             cluster.join(node)
             cluster.ctl("members", "add", f"{node}={cluster.address(node)}")
-            # Put many log entries between the addition of node 4 and that of node 5. With only one
-            # client, each of the 700 increments gets an entry of its own.
+            # Write 700 log entries after adding each node, so that the two additions are far apart
+            # in the log. With a single client, each increment gets its own entry.
             cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.ctl("transfer", "5")
         cluster.start(3)
@@ -366,9 +366,9 @@ def test_a_node_catches_up_through_old_lists_of_members():
 
 
 def test_a_new_node_catches_up_although_all_earlier_members_have_left():
-    # The group has a single member, which is replaced three times: node 1 by node 2, node 2 by node
-    # 3, and node 3 by node 4. When node 4 receives the log, the early entries name only members
-    # that no longer run. Node 4 must still accept the rest of the log from node 3.
+    # The group has a single member, which is replaced three times: node 1 by node 2, then by node
+    # 3, and finally by node 4. Node 4 gets the log from node 3. It must keep accepting entries from
+    # node 3, although the early entries do not list node 3 as a member.
     with Cluster(BIN, nodes=4, flags=FAST, starts=1) as cluster:
         cluster.wait_leader()
         for node in (2, 3, 4):
@@ -394,16 +394,15 @@ def test_a_removed_node_is_not_new_after_a_restart():
 
 
 def test_a_paused_node_meets_new_members():
-    # While node 3 is paused, its connections stay open. Node 4 is added and becomes the leader.
-    # Node 3 lacks the log entry that has added node 4, so it must learn about node 4 in another
-    # way.
+    # While node 3 is paused, node 4 joins the group and becomes the leader. When node 3 resumes, it
+    # must accept the new leader, although its log does not mention node 4. Unlike after a restart,
+    # its old connections are still open.
     with Cluster(BIN, nodes=4, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
         cluster.pause(3)
-        # Make sure that node 3 never gets the entry that adds node 4. The leader stops sending to a
-        # node that has too many unanswered messages, so first create 700 log entries while node 3
-        # is paused.
+        # Node 3 must not receive the entry that adds node 4. So first write 700 other entries. Node
+        # 3 acknowledges none of them, which makes the leader stop sending to it.
         cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.join(4)
         cluster.ctl("members", "add", f"4={cluster.address(4)}")
@@ -413,10 +412,11 @@ def test_a_paused_node_meets_new_members():
 
 
 def test_a_new_disk_gets_no_vote_from_a_stranger():
-    # Two nodes without data must not elect a leader, because committed data would be lost. Here,
-    # nodes 1 and 2 commit an increment before node 3 has ever run. Then node 1 stops, and node 2
-    # loses its disk and comes back empty. When node 3 starts, it must not mistake the empty node
-    # for the old node 2, although it has never met either of them.
+    # Two nodes without data must not elect a leader, because committed data would be lost:
+    # 1. Nodes 1 and 2 commit an increment. Node 3 has never run.
+    # 2. Node 1 stops. Node 2 loses its disk and comes back empty.
+    # 3. Node 3 starts. It has never met the old node 2, but it must still not accept the empty node
+    #    in its place.
     with Cluster(BIN, flags=FAST) as cluster:
         for node in cluster.ids:
             cluster.kill(node)
@@ -442,9 +442,8 @@ def test_a_node_moves_to_another_address():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         moved = next(node for node in cluster.ids if node != leader)
-        # The test first gives two wrong addresses: nobody answers at the first one, and another
-        # node answers at the second one. A wrong address could separate the node from the group, so
-        # both must be refused.
+        # First try two wrong addresses: one where nobody answers, and one that belongs to another
+        # node. Both must be refused, because a wrong address could cut the node off from the group.
         nowhere = f"127.0.0.1:{free_ports(1)[0]}"
         said = cluster.ctl("members", "move", str(moved), nowhere, code=3).stderr
         expect("does not answer" in said and "at its new address first" in said, said)
@@ -538,10 +537,9 @@ def test_members_changes_are_refused_with_a_reason():
         plan = cluster.ctl("members", "add", new, "--plan").stdout
         expect("voters 1, 2, 3, 4: a majority is 3, so 1 of them may fail" in plan, plan)
         expect(len(cluster.ctl("members").stdout.splitlines()) == 3, "a plan changes nothing")
-        # Kill one follower, and try to remove the other one. The remaining group would need the
-        # dead node for a majority, so the leader must refuse, and --plan must predict this. The
-        # leader must notice at once that the follower's process has ended, and not only after an
-        # election timeout.
+        # Kill one follower, and try to remove the other one. The leader must refuse, because the
+        # remaining group would have no working majority. --plan must predict this refusal right
+        # after the kill, without waiting for a timeout.
         down, up = (node for node in (1, 2, 3) if node != leader)
         cluster.kill(down)
         began = time.monotonic()
@@ -555,8 +553,8 @@ def test_members_changes_are_refused_with_a_reason():
         expect("could not go on" in said and f"node {down}" in said, said)
         said = cluster.ctl("members", "replace", str(up), new, code=3).stderr
         expect(f"Did you mean to replace node {down}?" in said, said)
-        # Replace the dead node by a new, running node with the same id. The output of --plan must
-        # treat the new node as running, and so must say that one node may fail after the change.
+        # Start a new node with the id of the dead one, and plan to replace the dead node by it. All
+        # members would then be running, so --plan must say that one node may fail.
         shutil.rmtree(cluster.data(down))
         cluster.join(down)
         plan = cluster.ctl("--json", "members", "replace", str(down),
@@ -576,9 +574,9 @@ def test_nodes_are_updated_one_after_the_other():
     def versions(cluster):
         return [(node.get("version"), node.get("group_version")) for node in cluster.status()]
 
-    # All nodes begin with version 11 of the protocol, and are then updated to version 12, which has
-    # more message fields, such as the priority. Meanwhile, nodes with both versions must understand
-    # each other. group_version must stay at 11 until all nodes know version 12.
+    # Update the nodes one by one from version 11 of the protocol to version 12, which adds message
+    # fields such as the priority. Old and new nodes must understand each other meanwhile. The
+    # version that the group uses, group_version, must stay at 11 until all nodes are updated.
     now = 11
     with Cluster(BIN, flags=(*FAST, "--priority", "3"),
                  environment={"TALLY_WIRE_VERSION": str(now)}) as cluster:
@@ -652,9 +650,9 @@ def test_a_lost_majority_is_overcome():
         cluster.start(1)
         expect(cluster.ctl("inc", "hits", peers=one).stdout == "7\n", "the group counts")
 
-        # Nodes 2 and 3 come back with their old data. They do not know yet that node 1 has
-        # continued the group without them. Together, they would be a majority of the old group, and
-        # could elect a second leader. So they must refuse to run.
+        # Nodes 2 and 3 come back with their old data, after node 1 has continued the group without
+        # them. They must refuse to run. Together, they are a majority of the old group, and could
+        # otherwise elect a second leader.
         for node in (2, 3):
             cluster.start(node)
         for node in (2, 3):
@@ -832,13 +830,13 @@ def test_a_full_disk_frees_what_it_can():
         flags = (*FAST, "--config", config.name)
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
-            # Write several log segments that no snapshot covers. Together, they must be larger than
-            # the space that the file system reserves for root, because the test fills the disk as
-            # root.
+            # Write several log files, which the node can later delete to make room. They must add
+            # up to more than the file system's reserve for root. The test fills that reserve too,
+            # because it runs as root.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
-            # Do not fill the disk while the node is still preparing its next log file, wal-*.new.
-            # The node would react to the full disk by freeing the space of this unfinished file,
-            # and the disk would not stay full.
+            # Wait until the node has finished preparing its next log file, wal-*.new. If the disk
+            # became full before that, the node would free the space of the unfinished file, and the
+            # disk would have room again.
             while list(cluster.data(1).glob("wal-*.new")):
                 cluster.ctl("bench", "--clients", "1", "--operations", "500")
             filler = cluster.disks[1].fill()
@@ -1023,9 +1021,9 @@ def test_the_file_node_and_the_log_are_of_one_directory():
         flipped = text[:peer.start(1)] + str((int(peer[1]) + 1) % 10) + text[peer.end(1):]
         (data / "NODE").write_text(flipped)
         refused("NODE: damaged, its checksum does not fit", "Bring it back from any copy")
-        # Try to make the node believe that this is its first start: delete its log, and remove the
-        # line `batch` from the file NODE, which records that there was a log. The node must notice
-        # the change, because the checksum of NODE no longer matches.
+        # Try to make the node believe that it has never run: delete its log, and remove the line
+        # `batch` from the file NODE, which shows that a log existed. The node must notice that the
+        # checksum of NODE is now wrong.
         (data / "NODE").write_text(re.sub(r"^batch: \d+\n", "", text, flags=re.MULTILINE))
         for file in data.glob("wal-*"):
             file.unlink()
@@ -1160,10 +1158,10 @@ def test_an_outdated_directory_is_noticed_and_repaired():
 
 
 def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
-    # The test copies node 3's data directory, lets node 3 run on, and later restores the outdated
-    # copy. Only node 2 is then running to tell node 3 that its log used to be longer. But node 2
-    # was killed in between. So it must have saved this fact in its file NODE soon after node 3
-    # first restarted, without waiting for the next regular update of that file.
+    # Node 3 restarts with an outdated copy of its data directory. Only node 2 is running, so only
+    # node 2 can tell it that its log used to be longer. But node 2 was killed in the meantime. It
+    # must have saved the length of node 3's log on disk within a few seconds after node 3 last
+    # reconnected.
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.wait_equal()
@@ -1185,9 +1183,9 @@ def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
         wait_for(lambda: cluster.status()[2].get("repairing"), "node 3 notices the old copy", 5)
 
 
-# If a node can reach no other node when it starts, it cannot notice yet that its data directory is
-# outdated. It must notice this as soon as it reaches another node, before it sends any other
-# message to that node.
+# A node can find out that its data directory is outdated only by asking its peers. If none of them
+# is running when it starts, it must find out as soon as the first one connects, before it sends
+# that peer any other message.
 def test_an_outdated_directory_is_noticed_later():
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
@@ -1243,10 +1241,9 @@ def test_the_log_says_that_a_follower_has_lost_entries():
             cluster.wait_equal()
             return f"n{node} lacks entry" in cluster.log(leader)
 
-        # Try several times, because the follower sometimes learns of the lost entry before the
-        # leader does. Once per second, the follower tells its peers how much it has written. If it
-        # does so just before it is killed, the peers return this number when it restarts, and it
-        # sees the loss itself.
+        # Try several times, because sometimes the follower notices the loss first, and the leader
+        # then logs nothing. This happens if the follower has reported the length of its log to its
+        # peers just before it was killed.
         expect(any(is_noticed_by_leader() for _ in range(20)), cluster.log(leader))
 
 
@@ -1263,14 +1260,14 @@ def test_a_wiped_node_stays_out():
         expect("wiped" in cluster.log(wiped), cluster.log(wiped))
         said = cluster.ctl("status").stdout
         expect(f"node {wiped}: refused by node" in said and "members replace" in said, said)
-        # Starting the wiped node again, as a supervisor would, must not get it back into the group.
-        # Starting it with another cluster name must fail, too.
+        # A supervisor program would restart the node that has lost its data. The node must be
+        # refused again, even if it is started with another cluster name.
         for flags in ((), ("--cluster", "other")):
             cluster.start(wiped, *flags)
             process = cluster.processes.pop(wiped)
             expect(process.wait(timeout=20) == 3, f"it must not take part: {cluster.log(wiped)}")
-        # There are two correct reasons for the refusal. Either the peers refuse the node, or the
-        # node's file NODE says that the directory belongs to another cluster.
+        # Either error is correct: the peers may refuse the wrong cluster name, or the node itself
+        # may notice that its data directory belongs to a different cluster.
         expect("cluster 'other'" in cluster.log(wiped) or "belongs to node" in cluster.log(wiped),
                cluster.log(wiped))
         # Start a second process with the data directory of a running node. It must refuse to start.
@@ -1326,8 +1323,8 @@ def test_wrong_flags_at_the_first_start_are_forgiven():
             shutil.rmtree(cluster.data(node))
             cluster.start(node)
         cluster.wait_leader()
-        # Node 3 starts with wrong addresses for its peers, so it cannot reach them. It then stops,
-        # because its Redis port is in use. A later start with the correct options must succeed.
+        # Let the first start of node 3 fail: the addresses of its peers are wrong, and its Redis
+        # port is in use. A second start with the correct options must still succeed.
         with socket.socket() as silent, socket.socket() as mute, socket.socket() as busy:
             for each in (silent, mute, busy):
                 each.bind(("127.0.0.1", 0))
@@ -1491,8 +1488,8 @@ def test_a_read_without_a_majority_fails_fast():
 
 def test_dev_cluster():
     """Tests the commands of `./dev cluster` in the way in which README.md describes them."""
-    # The cluster uses some of the ports from base - 1700 to base + 1100. All of them are above
-    # 61,000. No other test uses these ports, and usually the system does not use them, either.
+    # Choose the ports so that they are all above 61,000, where neither other tests nor, usually,
+    # the system use any. The cluster's ports range from base - 1700 to base + 1100.
     base = random.SystemRandom().randrange(62_800, 64_400)
     with tempfile.TemporaryDirectory() as home:
         environment = dict(os.environ, TALLY_CLUSTER_DIR=home, TALLY_CLUSTER_PORT=str(base))
@@ -1694,9 +1691,9 @@ def test_one_foreign_address_does_not_decide():
         for value in range(1, 13):  # half of the clients try the node of the other cluster first
             expect(good.ctl("inc", "hits", peers=both).stdout == f"{value}\n", "a plain increment")
 
-        # The node applies this increment, but `wall` breaks the connection before the answer gets
-        # through. The only other address that the client knows belongs to another cluster. So the
-        # client cannot find out what happened, and must report that the outcome is unknown.
+        # `wall` is a proxy that passes the increment on to the node, but breaks the connection
+        # before the answer gets back. The client cannot ask another node, because its second
+        # address belongs to a different cluster. So it must report that the outcome is unknown.
         wall = LastWords(good.ports[1], frames=0)
         peers = f"1=127.0.0.1:{wall.port},2={foreign.address(1)}"
         began = time.monotonic()
@@ -1708,9 +1705,8 @@ def test_one_foreign_address_does_not_decide():
         said = json.loads(done.stdout)
         expect(said["outcome"] == "unknown" and said["value"] is None, f"{said}")
 
-        # If all nodes refuse the client, the user has given wrong addresses or a wrong cluster
-        # name. tallyctl must report this at once. But the message must not contain the name of the
-        # other cluster.
+        # Give tallyctl only the address of a node in another cluster. Every command must report the
+        # mistake at once, without revealing the name of that cluster.
         began = time.monotonic()
         for arguments in (("inc", "hits"), ("get", "hits"), ("status",), ("members",),
                           ("snapshot",), ("transfer",), ("--json", "transfer"), ("bench",)):
@@ -1830,7 +1826,8 @@ def test_timeouts_hold_with_most_nodes_paused():
         expect_within(1.9, seconds, "an increment with a timeout of 1.5 s")
         expect(done.returncode in (3, 4) and "node" in done.stderr, done.stderr)
         seconds, done = took("--timeout-ms", "1000", "bench", "--seconds", "1", "--clients", "2")
-        # The load runs for one second, and its last operation may take up to one more second.
+        # The benchmark sends requests for one second, and the last request may need one more second
+        # to time out.
         expect_within(2.5, seconds, "a bench of 1 s")
         expect(done.returncode in (3, 4), f"{done}")
         expect("no operation has succeeded; node" in done.stderr, done.stderr)
@@ -1851,8 +1848,8 @@ def test_bench_tells_what_it_did_not_do():
         expect(abs(said["begun_per_second"] * 2 - begun) < 0.1 * begun, f"{said}")
         said = cluster.ctl(*wanted, "1000000").stdout
         expect("wanted 1000000 per second" in said and "real latencies are higher" in said, said)
-        # 20 operations per second for 2 seconds make 40 operations. The pipeline has room for 64,
-        # so the client can begin each operation on time, even if the answers are late.
+        # Send 20 operations per second for 2 seconds. All 40 of them fit into the pipeline of 64,
+        # so slow answers cannot keep the client from sending each one on time.
         said = json.loads(cluster.ctl("--json", *wanted, "20", "--pipeline", "64").stdout)
         expect(said["not_begun"] == 0 and not said["percentiles_are_lower_bound"], f"{said}")
         expect(said["ok"] == 40, f"{said}")

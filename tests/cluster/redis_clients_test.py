@@ -171,9 +171,9 @@ def test_a_restarted_follower_serves_at_once():
                     expect_within(2, time.monotonic() - began, command)
 
 
-# A redis-py program that sends WATCH, which Tally does not support. It first uses the helper
-# transaction(), which raises the node's error. Then it sends WATCH itself, ignores the error, and
-# tries to execute the transaction anyway.
+# A redis-py program that tries to use WATCH, which Tally does not support. It tries in two ways:
+# 1. It calls the helper transaction(), which raises the node's error.
+# 2. It sends WATCH itself, ignores the error, and executes the transaction anyway.
 WATCHING = """
 import redis, sys
 client = redis.Redis(port=int(sys.argv[1]))
@@ -253,11 +253,10 @@ def test_libraries_count_through_leader_kills():
         }
         environment = dict(os.environ, NODE_PATH=str(NODE_MODULES))
         # Start two clients with each library:
-        # - "followers" knows only the two followers. No follower is killed while this client runs.
-        # - "all" knows all nodes. It first connects to the leader, which is the first node to be
-        #   killed.
+        # - "followers" knows only the two followers, which stay up while it runs.
+        # - "all" knows all nodes, and starts with the leader, which the test will kill.
         #
-        # Each client keeps sending increments until its file in `files` is deleted.
+        # A client keeps sending increments until the test deletes its file in `files`.
         files = {where: pathlib.Path(home) / f"count-{where}" for where in ("followers", "all")}
         began = {}
         for name, command in libraries.items():
@@ -282,9 +281,9 @@ def test_libraries_count_through_leader_kills():
             time.sleep(1.5)
             cluster.start(killed)
             time.sleep(1)
-            # The first two rounds kill the original leader. The third round kills one of the
-            # original followers if it leads by then. So first stop the clients that know only those
-            # followers.
+            # The first two rounds kill the original leader, but the third may kill one of the
+            # original followers. Before that, stop the clients that rely on these followers staying
+            # up.
             if round_number == 1:
                 files["followers"].unlink()
                 for (_, where), process in began.items():
@@ -387,8 +386,8 @@ def test_which_libraries_repeat_a_command():
                 expect(proxy.is_lost, f"{name} has not counted: {said}")
             counted = cluster.value("lost") - before
             expect(counted == (2 if repeats else 1), f"{name} has counted {counted} times: {said}")
-            # The proxy has dropped the first reply. A library that repeats the command prints the
-            # second reply. Any other library must fail, and so prints no value.
+            # The proxy has dropped the first reply. A library that retries must print the value
+            # after the second increment. A library that does not retry must fail and print nothing.
             expect(said.stdout.strip() == (str(before + 2) if repeats else ""), f"{name}: {said}")
 
 
@@ -596,8 +595,8 @@ def test_many_connections_and_slow_readers():
     with Tally(BIN, within=None, redis=True) as tally:
         done = connections(tally, BIN, seconds=1, rounds=2)
         print("   " + done.line().replace("\n", "\n   "))
-        # A measurement may miss its limit only because other programs keep the machine busy. So
-        # raise TooSlow, which makes the test runner repeat the test before it reports a failure.
+        # A bad measurement may only mean that the machine is busy. So raise TooSlow, which makes
+        # the test runner try again before it reports a failure.
         failures = done.failures(busy_ratio=0.5)
         if failures:
             raise TooSlow("; ".join(failures))

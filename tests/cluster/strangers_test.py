@@ -24,8 +24,8 @@ from native_client import (APPEND_REQUEST, ERROR_MSG, INDEX, OPEN_SESSION, Nativ
                            fields, frame, integer, log_entry, operation, text, varint)
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
-# With this short timeout, a cluster has a leader sooner. But a slow disk can then cause an election
-# at any time. So the tests that need the same leader all the time use the default timeout.
+# A short election timeout, so that a cluster elects its leader sooner. A slow disk can then cause
+# an election at any time, so do not use it in tests that need a stable leader.
 FAST = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 STRANGER = "127.0.0.9"
 
@@ -213,8 +213,8 @@ def test_strangers_leave_the_redis_ports_their_sessions():
 
         said = [count(node) for node in cluster.ids]
         expect(said == [b":1\r\n", b":2\r\n", b":3\r\n"], f"{said}")
-        # A restarted node must open new sessions to serve its Redis clients. This must still work,
-        # although the attackers above have opened as many sessions as they could.
+        # The attackers have opened as many sessions as they could. A node that restarts now must
+        # still be able to open the sessions that it needs to serve Redis clients.
         cluster.kill(leader)
         cluster.start(leader)
         cluster.wait_leader()
@@ -279,8 +279,8 @@ def test_one_address_cannot_take_all_keys():
             cluster.ctl("inc", "hits", "--once", f"mine-{i}")
         cluster.ctl("transfer")
         cluster.wait_leader()
-        # Wait until the followers have all stored keys, too. Only then can a follower refuse the
-        # next increment without forwarding it.
+        # Wait until the followers know about all the idempotency keys. A follower can then refuse
+        # the next increment itself, instead of forwarding it to the leader.
         cluster.wait_equal()
         done = cluster.ctl("inc", "hits", "--once", "one-more", code=3)
         expect("keys_full" in done.stderr and "--keys-per-address-max" in done.stderr, done.stderr)
@@ -288,8 +288,8 @@ def test_one_address_cannot_take_all_keys():
 
 
 def test_a_few_addresses_cannot_take_all_keys():
-    # The cluster has room for 40 idempotency keys, and increments can use 38 of them. The other two
-    # are reserved for clients that ask whether an unanswered increment was applied.
+    # The cluster has room for 40 idempotency keys. Increments can use only 38 of them, because two
+    # are reserved for `tallyctl outcome` and similar questions about an earlier increment.
     with Cluster(BIN, flags=("--keys-max", "40"), redis=True) as cluster:
         leader = cluster.wait_leader()
 
@@ -304,15 +304,15 @@ def test_a_few_addresses_cannot_take_all_keys():
                         return used
             return 40
 
-        # Each client address may take half of the idempotency keys that are still free: 19 of 38,
-        # then 10 of the remaining 19, and so on.
+        # Each client address may use half of the room that is left for idempotency keys. So the
+        # first address stores 19 of the 38 keys, the second 10 of the remaining 19, and so on.
         taken = [fill(last_byte) for last_byte in range(10, 14)]
         expect(taken == [19, 10, 5, 2], f"{taken}")
         expect(cluster.ctl("inc", "hits", "--once", "mine").stdout == "37\n", "others have room")
         expect(fill(14) == 1, "the last key")
-        # The cluster has no room for another idempotency key, so it refuses this increment. The
-        # exit code can vary: a follower that does not know yet that the room is used up forwards
-        # the increment to the leader, and then reports an unknown outcome.
+        # There is no room for another idempotency key, so this increment is refused. Do not check
+        # the exit code: the outcome is reported as "not applied" or as "unknown", depending on
+        # whether a follower has forwarded the increment.
         lost = ("inc", "hits", "--once", "lost")
         said = cluster.ctl("--timeout-ms", "2000", *lost, code=None).stderr
         expect("keys_full" in said, said)
@@ -482,9 +482,8 @@ def test_a_forged_entry_is_reported_and_repaired():
         # commit_index, round and sent_at_ns.
         append = (integer(1, term + 1) + integer(2, index) + integer(3, term) +
                   integer(4, index + 1) + integer(5, 1) + integer(6, 2000))
-        # The greeting in `hello` is addressed to another node. Redirect it to the victim by
-        # appending the field wanted_node_id again: if a field occurs twice, the receiver uses the
-        # last value.
+        # `hello` is a handshake that was meant for another node. Address it to the victim by
+        # appending a second wanted_node_id. If a protobuf field occurs twice, the last value wins.
         wanted_node_id = 8
         payload = text(1, hello + integer(wanted_node_id, victim))
         head = b"TLNT" + struct.pack("<HHII", 1, 0, len(payload), 0)
@@ -544,8 +543,8 @@ def test_a_counter_that_changes_is_not_removed():
             stopped.set()
             thread.join()
         expect(removed > 0, "the unused counter is removed")
-        # An increment returns 1 only if it has created the counter. This happens once at the
-        # beginning, and once after each removal.
+        # Count how often the counter was removed. An increment returns 1 after each removal, and
+        # once more at the very beginning.
         resets = sum(value == 1 for value in applied) - 1
         print(f"   {len(applied)} increments, {resets} removals of the busy counter")
         for before, value in zip(applied, applied[1:]):

@@ -129,9 +129,9 @@ TEST_F(ClientTest, AFullTableOfKeysIsReportedAtOnce) {
   expect_done(1, Outcome::kNotApplied, Reason::kKeysFull);
 }
 
-// If one attempt may have been applied, the client must not report "not applied" because of a later
-// attempt. Here, the first answer is "unknown". The second is "not applied", because the cluster
-// has no room for more idempotency keys.
+// The first attempt ends as "unknown", and the second as "not applied", because the cluster has no
+// room for its idempotency key. The client must not report "not applied", because the first attempt
+// may have succeeded.
 TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
@@ -141,9 +141,9 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
   expect_open();
 }
 
-// The leader refuses a command because it has no room for another idempotency key. A retry would be
-// refused too, so the client must give up at once. This holds even if the outcome is "unknown",
-// which a follower reports because the network may have duplicated the command that it forwarded.
+// If the cluster has no room for another idempotency key, the client must give up at once, because
+// a retry would be refused too. Here, the refusal comes through a follower, which reports the
+// outcome as "unknown". The client must give up all the same.
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
@@ -216,7 +216,8 @@ TEST_F(ClientTest, AnUnansweredOpeningIsTriedAgainElsewhere) {
   EXPECT_NE(first.to, second.to);
   answer(second, Outcome::kOk, Reason::kNone, 9);
   EXPECT_EQ(request_in(take_send()).session, SessionId(9));
-  // The client already uses session 9, so it ignores this late answer.
+  // The answer to the first attempt arrives late, with session 5. The client must ignore it,
+  // because it already uses session 9.
   answer(first, Outcome::kOk, Reason::kNone, 5);
   EXPECT_EQ(client_->session(), SessionId(9));
 }
@@ -468,8 +469,8 @@ TEST_F(ClientTest, AnExpiredSessionIsReplacedWhenNothingMayHaveBeenApplied) {
   expect_done(1, Outcome::kOk);
 }
 
-// Here, the caller has chosen the sequence number itself, and this number was used before. So the
-// client must not try again with another number. It must report the error to the caller.
+// The caller chooses a sequence number that was already used for another command. The client must
+// report this error, and must not retry with a number of its own.
 TEST_F(ClientTest, ASequenceNumberOfTheCallerThatWasUsedBeforeIsRejected) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Numbered{SessionId(7), 1, 1}});
@@ -479,17 +480,17 @@ TEST_F(ClientTest, ASequenceNumberOfTheCallerThatWasUsedBeforeIsRejected) {
 
 TEST_F(ClientTest, AnExpiredSessionLeavesAnEarlierAttemptUnknown) {
   sent_command();
-  // Let the first attempt time out. It may have been applied before the session expired.
+  // Let the first attempt time out, so that the client cannot know whether it was applied. The
+  // second attempt then finds that the session has expired.
   wait();
   answer(take_send(), Outcome::kRejected, Reason::kExpired);
   expect_done(1, Outcome::kUnknown, Reason::kExpired);
   EXPECT_TRUE(silent()) << "it must not be executed again in another session";
 }
 
-// If the answer is "unknown, because the session has expired", the client must report this and must
-// not repeat the request. The command may have been applied before the session expired, and a new
-// session would apply it again. A follower gives this answer when the leader has refused a request
-// that it forwarded.
+// A follower answers "unknown, because the session has expired". The client must report this, and
+// must not repeat the command in a new session. The command may have been applied before the
+// session expired, and would then be applied twice.
 TEST_F(ClientTest, AnExpiryThatSpeaksOfOneCopyEndsAsUnknown) {
   answer(sent_command(), Outcome::kUnknown, Reason::kExpired);
   expect_done(1, Outcome::kUnknown, Reason::kExpired);
@@ -503,7 +504,8 @@ TEST_F(ClientTest, AnIdleSessionIsLeftBeforeItCanHaveExpired) {
   answer(sent_command(1), Outcome::kOk, Reason::kNone, 1);
   expect_done(1, Outcome::kOk);
   pass(milliseconds(499));
-  // The session has been idle for 499 ms, and the limit is 500 ms. So the client still uses it.
+  // The client gives up a session that has been idle for 500 ms. Only 499 ms have passed, so it
+  // must still use the session.
   answer(sent_command(2), Outcome::kOk, Reason::kNone, 2);
   expect_done(2, Outcome::kOk);
   EXPECT_EQ(client_->session(), SessionId(2));

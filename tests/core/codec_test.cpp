@@ -93,8 +93,9 @@ TEST(Codec, EveryFlippedBitIsCaught) {
       std::string damaged = frame;
       damaged[bit / 8] = static_cast<char>(damaged[bit / 8] ^ (1 << (bit % 8)));
       const FrameStatus status = status_of(damaged);
-      // The status must not be "incomplete", even if the flipped bit makes the announced length
-      // larger. Otherwise, the receiver would wait for bytes that never come.
+      // The decoder must notice the damage even if the flipped bit is in the length field. If it
+      // reported the frame as "incomplete" instead, the receiver would wait for bytes that never
+      // come.
       EXPECT_TRUE(status == FrameStatus::kCorrupt ||
                   (status == FrameStatus::kWrongVersion && (bit / 8 == 4 || bit / 8 == 5)))
           << "bit " << bit << ": " << to_string(status);
@@ -255,9 +256,9 @@ TEST(Codec, IndexBeyond64BitsIsRefused) {
 
 TEST(Codec, TypeMustBeKnown) {
   for (int type = 0; type < 256; ++type) {
-    // Each frame here has an empty body. This is invalid for ClientRequest (type 5), which needs an
-    // operation, and for SnapshotRequest and SnapshotReply (7 and 8), which must name a snapshot.
-    // The types 0 and 10 to 255 do not exist.
+    // Try every message type with an empty body. Only the types 1 to 9 exist. Three of them must
+    // not be empty: ClientRequest (5) needs an operation, and SnapshotRequest (7) and SnapshotReply
+    // (8) must name a snapshot.
     const bool may_be_empty = (type >= 1 && type <= 4) || type == 6 || type == 9;
     EXPECT_EQ(status_of(raw_frame({.type = static_cast<uint8_t>(type)})),
               may_be_empty ? FrameStatus::kOk : FrameStatus::kCorrupt)

@@ -22,8 +22,8 @@ inline const Counters& counters_in(const ReplicatedState& state) {
   return static_cast<const Counters&>(state.machine());
 }
 
-// A request to add `delta` to a counter. It is sent in a session, in which the nodes recognise
-// repeated requests by their sequence numbers.
+// A request to add `delta` to a counter. It carries a session and a sequence number, by which the
+// nodes recognise it if it is sent again.
 struct SessionIncrement {
   std::string name = "hits";
   int64_t delta = 0;
@@ -32,8 +32,8 @@ struct SessionIncrement {
   SessionId session = {};
   uint64_t sequence = 0;
   uint64_t first_outstanding = 0;
-  // True if the client does not send the command itself, but asks only whether an earlier request
-  // with this sequence number was executed.
+  // If true, this request increments nothing. It only asks whether the earlier request with the
+  // same sequence number was executed.
   bool asks = false;
 
   Bytes command() const {
@@ -65,9 +65,9 @@ inline Bytes increment_data(const SessionIncrement& increment) {
                   .command = command.view()});
 }
 
-// Returns the data of a log entry with an increment that is executed only once, however often the
-// client sends it. The nodes recognise a repetition by `key`, and not by a session. So the session
-// fields of `increment` are ignored.
+// Returns the data of a log entry for an increment with the idempotency key `key`. The nodes
+// execute only the first increment with this key. No session is needed, so the session fields of
+// `increment` are ignored.
 inline Bytes once_data(Bits128 key, const SessionIncrement& increment,
                        uint64_t lifetime_ns = 1'000'000'000, uint64_t key_count_max = 10,
                        Origin origin = {}, uint64_t origin_key_count_max = 0) {
@@ -81,8 +81,8 @@ inline Bytes once_data(Bits128 key, const SessionIncrement& increment,
                   .command = command.view()});
 }
 
-// The answer to a command, without the log index that real answers contain. So tests can compare
-// answers that come from different log entries.
+// The answer to a command. It leaves out the log index, so that tests can compare the answers to
+// commands in different log entries.
 struct Result {
   Outcome outcome = Outcome::kOk;
   Reason reason = Reason::kNone;

@@ -40,16 +40,16 @@ TEST(Members, AQuorumIsMoreThanHalfOfTheVoters) {
   EXPECT_FALSE(four.has_quorum(ids_of({1, 2}))) << "half is not enough";
 }
 
-// A node that has lost its data comes back with a new data directory, which has a new id. The other
-// nodes must not mistake it for the old node. In these calls, the first argument is the directory
-// id that they remember, and the second is the one that the node has now.
+// Nodes recognise each other by the ids of their data directories. A node that has lost its data
+// gets a new id, and must not be mistaken for the old node. In the calls below, 7 is the old id and
+// 8 is the new one. The first argument is the expected id, and the second is the actual id.
 TEST(Members, ANodeThatLostItsDataIsNotTheSameNode) {
   EXPECT_TRUE(accepts_directory(7, 7, /*was_added=*/false, /*waits=*/false));
   EXPECT_FALSE(accepts_directory(7, 8, /*was_added=*/true, /*waits=*/false));
   EXPECT_TRUE(accepts_directory(7, 8, /*was_added=*/true, /*waits=*/true))
       << "a node that waits to be added must accept the node that has replaced a lost one";
-  // In the next three cases, this node has never met the peer, so the directory id that it
-  // remembers (the first argument) is 0.
+  // A first argument of 0 means that this node has never met the peer, and so does not know which
+  // directory id to expect.
   EXPECT_TRUE(accepts_directory(0, 8, /*was_added=*/false, /*waits=*/false));
   EXPECT_FALSE(accepts_directory(0, 8, /*was_added=*/true, /*waits=*/false))
       << "it may take the place of a member that has voted";
@@ -58,9 +58,9 @@ TEST(Members, ANodeThatLostItsDataIsNotTheSameNode) {
       << "the peer has lost its disk, and nobody has replaced it";
 }
 
-// A node has a list of members from its own log, and other nodes report newer lists to it. These
-// reports can be false. So a report may add members, but must never remove or replace a member of
-// the node's own list.
+// A node knows the members of the group from its own log, and also hears about newer members from
+// its peers. A peer might lie. So its report may add members, but must never remove or replace a
+// member that the log names.
 TEST(MemberLists, AReportOnlyAddsNodes) {
   MemberLists lists;
   lists.set_own({LogIndex(5), {{.id = NodeId(1)}, {.id = NodeId(2), .directory_id = 22}}});
@@ -73,14 +73,14 @@ TEST(MemberLists, AReportOnlyAddsNodes) {
   EXPECT_FALSE(lists.contains(NodeId(3), 34));
   EXPECT_FALSE(lists.contains(NodeId(1), 0)) << "no real directory has the id 0";
   EXPECT_FALSE(lists.is_listed(NodeId(2), 99, /*was_added=*/true)) << "it must not take part";
-  // Node 3 is not in this node's own list of members, so the list that it reports is ignored. Then
-  // node 2 reports an empty list, which replaces the list that it reported before.
+  // Node 3's report is ignored, because this node's log does not name node 3 as a member. Node 2's
+  // new report is empty, and cancels its earlier report.
   lists.add_report(NodeId(3), {LogIndex(9), {{.id = NodeId(4), .directory_id = 44}}});
   EXPECT_TRUE(lists.find(NodeId(4)).empty());
   lists.add_report(NodeId(2), {LogIndex(900), {}});
   EXPECT_FALSE(lists.contains(NodeId(3), 99));
-  // A reported list is used only while it is newer than the node's own list. When the own list
-  // reaches index 9, node 1's report from index 9 is ignored, so node 3 is unknown again.
+  // Only node 1's report, from log index 9, says that node 3 is a member. Once this node's own log
+  // has a list of members from index 9, that report is ignored, and node 3 is forgotten.
   lists.set_own({LogIndex(9), {{.id = NodeId(1)}}});
   EXPECT_TRUE(lists.find(NodeId(3)).empty());
 }
@@ -215,8 +215,9 @@ TEST_F(RaftMembers, DuringAChangeAnElectionNeedsBothQuorums) {
   group.deliver(0, 1);
   group.crash(1);
   group.run(200ms);
-  // Nodes 2 and 3 are a quorum of the old voters. But their logs already contain the change, so a
-  // candidate also needs votes from a quorum of the new voters.
+  // Cut off the new voters 4 and 5. Nodes 2 and 3 are a majority of the old voters, but they must
+  // not elect a leader. Their logs already contain the change, so they also need a majority of the
+  // new voters.
   group.isolate(4);
   group.isolate(5);
   group.run(10s);
@@ -239,8 +240,9 @@ TEST_F(RaftMembers, AChangeIsUndoneWithItsEntry) {
   EXPECT_EQ(members(1), Members(members_of({1, 2, 3})));
 }
 
-// A node must ignore a change of the members that no leader can have made. Otherwise, a forged
-// change could exclude all honest nodes from the group before anybody notices.
+// A node must ignore a change of the members that a correct leader would never make. Here, a forged
+// entry makes node 3 the only member in a single step. Accepting it would let an attacker remove
+// all honest nodes before anybody notices.
 TEST_F(RaftMembers, AForgedChangeThatNoLeaderCanHaveMadeIsIgnored) {
   group.expect_forgery();
   const Members wanted(members_of({3}));
@@ -273,9 +275,9 @@ TEST_F(RaftMembers, AChangeThatWouldStopTheGroupIsRefused) {
   EXPECT_EQ(members(2), Members(members_of({1, 2})));
 }
 
-// When the leader is told that the process of a follower has ended, it must treat that follower as
-// unavailable at once, and not only after an election timeout. Otherwise, it could begin a change
-// of the members that can never be committed.
+// The leader learns that a follower's process has ended. It must treat the follower as down at
+// once, without waiting for a timeout. Otherwise, it might begin a change of the members that
+// cannot be committed without this follower.
 TEST_F(RaftMembers, AChangeThatNeedsANodeWhoseProcessHasEndedIsRefusedAtOnce) {
   group.isolate(3);
   EXPECT_FALSE(group.raft(1).followers()[1].is_silent);
@@ -318,10 +320,10 @@ TEST_F(RaftMembers, ARemovedLeaderHandsOverToANodeThatCanWin) {
   EXPECT_NE(group.leader(), 0u);
 }
 
-// Before a leader gives a follower a read index, a quorum must confirm that it still leads (§6.4 of
-// the Raft thesis). With three voters, the leader and the asking follower are already a quorum, so
-// the leader can answer at once. It must not do so if the follower is in another term, or if the
-// two nodes are not a quorum.
+// A leader may hand out a read index only after a quorum has confirmed that it still leads (§6.4 of
+// the Raft thesis). A follower's request for a read index counts as a confirmation if it carries
+// the leader's term. So the leader may answer at once, but only if it forms a quorum together with
+// this one follower.
 TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   const uint64_t term = group.term(1);
   const auto index_for = [&](NodeNumber from, uint64_t its_term) {
@@ -338,16 +340,16 @@ TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   EXPECT_EQ(index_for(2, term), 0u) << "from now on, three of four nodes are needed, too";
   group.run(500ms);
   EXPECT_EQ(index_for(2, term), 0u);
-  // While n1 removes itself from the group, it still leads, but it does not count towards the
-  // quorum of the new voters.
+  // n1 begins to remove itself from the group. It still leads, but it is not one of the new voters,
+  // so n1 and n2 together are not a quorum.
   ASSERT_EQ(group.change_members(1, members_of({2, 3})), "");
   EXPECT_EQ(index_for(2, term), 0u);
 }
 
-// A node that is giving up its vote may still be needed as the leader (§4.2.2 of the Raft thesis).
-// Here, node 1 turns itself into a learner, but restarts before node 2 has received the last log
-// entry of this change. Node 2 cannot win an election: it still needs the vote of node 1, which
-// refuses because its own log is longer. So node 1 must lead once more and commit the change.
+// A node that is losing its vote may still be needed as the leader (§4.2.2 of the Raft thesis).
+// Here, the group has two nodes. Node 1 turns itself into a learner, but restarts before node 2 has
+// the last entry of this change. Node 2 cannot be elected, because its log is shorter. So node 1
+// must lead once more and finish the change.
 TEST_F(RaftMembers, ARemovedVoterCanLeadUntilTheChangeIsCommitted) {
   change({1, 2});
   ASSERT_EQ(group.change_members(1, members_of({-1, 2})), "");
@@ -395,10 +397,11 @@ TEST_F(RaftMembers, AcknowledgementsFromBeforeTheRemovalDoNotCount) {
   EXPECT_EQ(followers[2].match_index, LogIndex(0));
 }
 
-// Tests what `tallyctl unsafe-recover` does. Nodes 1 and 2 are lost for ever, and node 3 forms a
-// new group on its own. The new group must have all entries of node 3, but not the entry that only
-// the lost nodes had. It must be able to add members, and must refuse late messages from the lost
-// nodes.
+// Tests what `tallyctl unsafe-recover` does. Nodes 1 and 2 are lost for ever, so node 3 forms a new
+// group on its own. The new group must:
+// - contain exactly the data that node 3 had,
+// - be able to add members,
+// - refuse late messages from the lost nodes.
 TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   group.propose(1, "kept");
   group.run(200ms);
@@ -425,8 +428,8 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   EXPECT_EQ(next.data_at(3, last.index.value()), "kept");
   EXPECT_NE(next.data_at(3, last.index.value() + 1), "lost");
 
-  // Add nodes 4 and 5. They receive the whole log, so they must also accept the entries with which
-  // node 3 made itself the only member.
+  // Add nodes 4 and 5. They receive the whole log, including the unusual entries that made node 3
+  // the only member, and must accept all of it.
   ASSERT_EQ(next.change_members(3, members_of({3, -4, -5})), "");
   next.run(500ms);
   ASSERT_EQ(next.change_members(3, members_of({3, 4, 5})), "");
@@ -434,10 +437,9 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   EXPECT_EQ(next.raft(5).members(), Members(members_of({3, 4, 5})));
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
-  // A late message arrives from node 1, which was believed to be lost. The lost nodes may have held
-  // many more elections among themselves, so give the message a term that is 100 higher than
-  // before. Node 3 must still refuse it as stale, because the new group began with an even higher
-  // term.
+  // Node 1 was believed to be lost, but now sends a message. Its term has risen by 100, as if the
+  // lost nodes had held further elections. Node 3 must still refuse the message, because the new
+  // group started with a far higher term.
   AppendRequest late;
   late.term = Term(group.term(1) + 100);
   next.inject({endpoint_of(NodeId(1)), endpoint_of(NodeId(3)), late});

@@ -170,8 +170,8 @@ class NodeTest : public ::testing::Test {
   void sync_all() {
     while (storage_.in_flight_) sync();
   }
-  // Completes all writes and lets the node apply the committed entries. A second wake() is needed
-  // because a follower first acknowledges entries and applies them only in its next step.
+  // Completes all writes and lets the node apply the committed entries. The extra wake() is needed
+  // because a follower applies entries one step after it has acknowledged them.
   void apply_all() {
     sync_all();
     node_->wake();
@@ -189,8 +189,8 @@ class NodeTest : public ::testing::Test {
     receive(leader, heartbeat);
     sync_all();
     node_->wake();
-    // A follower asks its new leader for a read index even if no client is reading. Refuse this
-    // request, so that no request is pending when the test begins.
+    // A follower always asks a new leader for a read index. Refuse this request, so that it is not
+    // still pending when the test begins.
     const auto* question = last_to<ClientRequest>(leader);
     if (question != nullptr && std::holds_alternative<ReadIndexRequest>(question->operation)) {
       receive(leader, ClientResponse{.request_id = question->request_id,
@@ -218,8 +218,7 @@ class NodeTest : public ::testing::Test {
   struct Says {
     bool full = false;
   };
-  // Plays n2: answers the leader's newest append request, and reports that the log of n2 matches
-  // the leader's log up to index `match`.
+  // Sends the leader an acknowledgement from n2 for all log entries up to index `match`.
   void acknowledge(uint64_t match, Says says = {.full = false}) {
     const auto* append = last_to<AppendRequest>(2);
     ASSERT_NE(append, nullptr);
@@ -232,9 +231,9 @@ class NodeTest : public ::testing::Test {
     reply.full = says.full;
     receive(2, reply);
   }
-  // Makes the node the leader and opens a session. After that, the log has two entries: the new
-  // leader's no-op, and the entry that opened the session. The session's id is 2, because it is the
-  // index of this entry.
+  // Makes the node the leader and opens a session. The log then contains the leader's no-op at
+  // index 1, and the entry that opened the session at index 2. A session's id is the index of that
+  // entry, so the id is 2.
   void lead_with_session() {
     start();
     become_leader();
@@ -355,8 +354,8 @@ TEST_F(NodeTest, ALogOfANewerReleaseIsRefusedWithAReason) {
 TEST_F(NodeTest, AnEntryThatNobodyCouldApplyIsNeverStored) {
   start();
   follow(2);
-  // The data of a log entry that contains one command: the text "?". The counters do not know such
-  // a command.
+  // A correctly encoded log entry, except that its command is the text "?", which the counters do
+  // not understand.
   const std::string invalid_command("\3\1\1\1\1?");
   for (const std::string& data : {std::string("?"), std::string(), invalid_command}) {
     AppendRequest append;
@@ -451,8 +450,8 @@ TEST_F(NodeTest, AFullDiskThatTakesNoSnapshotIsAskedAgainNowAndThen) {
 
 TEST_F(NodeTest, ALeaderWithAFullDiskSaysThatNothingWasApplied) {
   lead_with_session();
-  // The disk becomes full just before the request arrives, so Raft learns about the full disk and
-  // about the request in the same step.
+  // Fill the disk just before the request arrives, so that Raft has to handle both in the same
+  // step.
   storage_.full_ = true;
   increment(1);
   expect_answer(1, Outcome::kNotApplied, Reason::kDiskFull);
@@ -460,9 +459,8 @@ TEST_F(NodeTest, ALeaderWithAFullDiskSaysThatNothingWasApplied) {
 
 TEST_F(NodeTest, WhenNoQuorumHasRoomWritesAreRefusedAndReadsAreNot) {
   lead_with_session();
-  // n2 reports a full disk, and n3 does not answer. At first, the leader assumes that n3 is alive
-  // and has free disk space. After ten unanswered heartbeats, it stops relying on n3, and then no
-  // quorum has room for new entries.
+  // n2 reports a full disk, and n3 does not answer. After ten heartbeats, the leader concludes that
+  // n3 is down. It then knows that no quorum can store new entries.
   for (int i = 0; i < 10; ++i) {
     pass(config_.raft.heartbeat_interval);
     acknowledge(2, {.full = true});
@@ -489,10 +487,9 @@ TEST_F(NodeTest, WhenNoQuorumHasRoomWritesAreRefusedAndReadsAreNot) {
   EXPECT_EQ(storage_.writes_.size(), 1u);
 }
 
-// Old idempotency keys must expire even when the table of keys is full, and every new request is
-// refused. Keys expire by the time that the leader writes into each log entry, so no key expires
-// unless the log grows. The node must therefore create log entries even while it refuses all
-// requests.
+// Idempotency keys expire by the timestamps in log entries, so they expire only while the log
+// grows. A leader whose table of keys is full refuses all requests with new keys. It must still add
+// log entries, or the table would stay full for ever.
 TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   config_.key_count_max = 1;
   start();
@@ -511,9 +508,9 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   add_once(3);
   expect_answer(3, Outcome::kOk, Reason::kNone);
 
-  // A follower whose table of keys is full refuses a request with a new key. But it also sends the
-  // leader a CloseSessionRequest, whose only purpose is to create a log entry. The newer time in
-  // that entry lets old keys expire.
+  // A follower also refuses a new idempotency key when its table is full. Old keys expire only when
+  // the log grows, so the follower must make the leader add an entry. It does so by sending a dummy
+  // CloseSessionRequest.
   follow(2, 2);
   request(4, ExecuteOnceRequest{
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
@@ -544,9 +541,9 @@ TEST_F(NodeTest, LimitsMayChangeWhileTheNodeRuns) {
   expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
-// The number of records is limited, and each counter is one record. The limit must also cover
-// counters that do not exist yet, because the commands that create them are still waiting to be
-// applied.
+// Each counter is one record, and the number of records is limited. Here, three commands create a
+// counter each, and arrive together. The limit is two, so the third must be rejected, although the
+// first two have not been applied yet.
 TEST_F(NodeTest, ThereIsALimitForRecords) {
   config_.record_count_max = 2;
   lead_with_session();
@@ -585,9 +582,9 @@ TEST_F(NodeTest, TheNumberOfCommandsInAnEntryMayChange) {
   EXPECT_EQ(node_->raft().log().last_index(), LogIndex(4));
 }
 
-// The leader's clock may jump forward, for example because the computer was paused. The leader must
-// not copy this jump into the log time, which it writes into each entry, because all sessions would
-// expire at once.
+// Sessions expire by the timestamps that the leader writes into log entries. If the leader's clock
+// jumps forward, for example after the computer was paused, these timestamps must not jump with it.
+// Otherwise, all sessions would expire at once.
 TEST_F(NodeTest, AJumpOfTheClockDoesNotEnterTheLog) {
   lead_with_session();
   const LogTime before = node_->raft().log().last_log_time();
@@ -641,9 +638,9 @@ TEST_F(NodeTest, ADamagedNodeThatIsAloneIsNotToldToWaitForOthers) {
   }
 }
 
-// Recovery cannot tell whether the last write in the log is damaged, or was only interrupted by a
-// crash. So when the log has been idle for a while, the node appends exactly one empty write. This
-// proves that the write before it was completed, and lets recovery recognise damage there.
+// If the last write in the log is unreadable, recovery cannot tell damage from a write that a crash
+// has interrupted. So a node that has been idle for a while appends one empty write. The real data
+// is then no longer last, and recovery can recognise damage to it.
 TEST_F(NodeTest, AnIdleLogIsSealed) {
   lead_with_session();
   increment(1);
@@ -660,11 +657,11 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
   EXPECT_FALSE(storage_.writes_.back().hard_state);
 }
 
-// A node with a damaged log must get back all entries that were committed when its repair began.
-// Until then, it does not vote, and the leader does not rely on its acknowledgements.
+// A node with a damaged log is repaired by getting back all entries that were committed when the
+// repair began. Until then, it must not vote, and the leader does not count its acknowledgements.
 //
-// The leader tells the node which log index it must reach, in a message that carries the id of the
-// repair. The test also sends a message with a wrong id, which the node must ignore.
+// The leader tells the node which log index it must reach. Each repair has an id, and the node must
+// ignore such a message if the id is wrong.
 TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};
@@ -785,8 +782,8 @@ TEST_F(NodeTest, AReadWaitsForTheLeadersFirstCommitAndForAQuorum) {
   EXPECT_EQ(answer(1), nullptr);
   sync_all();
   EXPECT_EQ(answer(1), nullptr) << "nobody else has confirmed the leader";
-  // Commit the no-op of the new term. Before that, the leader does not know which entries are
-  // committed, so it cannot know up to which index a read must wait (§6.4 of the Raft thesis).
+  // Commit the leader's no-op. A new leader cannot answer reads before that, because it does not
+  // yet know which entries are committed (§6.4 of the Raft thesis).
   acknowledge(1);
   pass(config_.raft.heartbeat_interval);
   acknowledge(1);
@@ -817,8 +814,9 @@ TEST_F(NodeTest, AReadIndexCoversAllThatWasAnsweredBefore) {
   EXPECT_EQ(answer(2)->index, LogIndex(3));
 }
 
-// A follower that asks the leader for a read index thereby confirms that the leader still leads. In
-// a group of three, these two nodes are a quorum. So the leader need not ask anybody else.
+// A leader normally asks a quorum whether it still leads before it hands out a read index. But a
+// follower's request for the index already shows that the follower accepts this leader. In a group
+// of three, these two nodes are a quorum, so the leader can answer at once.
 TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   lead_with_session();
   receive(2, ClientRequest{5, true, /*forwarded=*/true, ReadIndexRequest{Term(1)}});
@@ -826,9 +824,8 @@ TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 5u);
   EXPECT_EQ(last_to<ClientResponse>(2)->index, LogIndex(2));
   EXPECT_EQ(last_to<ClientResponse>(2)->term, Term(1));
-  // The next request has the term 0 instead of the leader's term, so it does not show that the
-  // follower still accepts this leader. The leader must therefore wait for a quorum to confirm its
-  // leadership before it answers.
+  // This request carries the wrong term, so it does not prove that the follower still accepts this
+  // leader. The leader must ask a quorum before it answers.
   network_.sent_.clear();
   receive(2, ClientRequest{6, true, /*forwarded=*/true, ReadIndexRequest{Term(0)}});
   EXPECT_EQ(last_to<ClientResponse>(2), nullptr);
@@ -1080,9 +1077,8 @@ TEST_F(NodeTest, ReadsOfAFollowerShareAQuestionButNotAnOldAnswer) {
   EXPECT_NE(answer(1), nullptr);
   EXPECT_NE(answer(2), nullptr);
   EXPECT_EQ(answer(3), nullptr) << "the answer is older than this read";
-  // The node now asks the leader for a read index for read 4, while the one for read 3 has not
-  // arrived yet. The newer index is good for both reads, so the node answers both without waiting
-  // for the older one.
+  // Read 3 is still waiting for its read index when read 4 asks for another one. The index for read
+  // 4 arrives first. It is recent enough for both reads, so the node must answer both.
   get(4);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 1));
   EXPECT_NE(answer(3), nullptr);
@@ -1091,9 +1087,8 @@ TEST_F(NodeTest, ReadsOfAFollowerShareAQuestionButNotAnOldAnswer) {
   EXPECT_TRUE(noted(NoteKind::forward_answer_late));
 }
 
-// A client can send a token with its read. A token names a log entry, and the client accepts any
-// state that includes this entry. So a node that has applied the entry can answer without asking
-// the leader.
+// A read can carry a token, which means "any state that includes this log entry is recent enough".
+// A node that has applied that entry can answer the read without asking the leader.
 TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   start();
   follow(2);
@@ -1147,8 +1142,8 @@ TEST_F(NodeTest, WithoutALeaderOnlyAStaleReadIsAnswered) {
   EXPECT_EQ(answer(3)->age, clock_.now_ - read_at);
   request(4, QueryRequest{.query = get_query("hits"), .stale = true});
   expect_answer(4, Outcome::kOk, Reason::kNone);
-  // This client accepts a stale answer, but only one that includes log entry 2. The node does not
-  // have that entry yet, so it must refuse the read.
+  // This client accepts an old value, as long as it includes log entry 2. The node does not have
+  // entry 2, so it must refuse the read.
   request(5, QueryRequest{get_query("hits"), {Term(1), LogIndex(2)}, true});
   expect_answer(5, Outcome::kNotApplied, Reason::kNotLeader);
 }
@@ -1182,11 +1177,11 @@ TEST_F(NodeTest, AForwardedWriteIsNeverSaidToBeNotApplied) {
 }
 
 // A follower forwards an increment, and the leader rejects it, for example because the session has
-// expired. The follower must tell the client "unknown", not "rejected", because an earlier attempt
-// through another node may have succeeded.
+// expired. The follower must report "unknown" to the client, because an earlier attempt through
+// another node may have succeeded.
 //
-// Only kRefused is passed on as a rejection. It means that the increment would exceed a bound or
-// overflow. The cluster stores this result, so it is the same for every attempt.
+// The exception is kRefused, which means that the counter would go out of bounds. Every attempt
+// gets this same result, so the follower can report "rejected".
 TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
   start();
   follow(3);
@@ -1370,8 +1365,8 @@ TEST_F(NodeTest, TakesASnapshotAfterSoManyBytesAndCompactsItsLog) {
   EXPECT_EQ(node_->state().state_hash(), hash);
 }
 
-// A node builds each piece of a snapshot in several short steps, and applies log entries in
-// between. Building a whole piece in one step would delay these entries.
+// Building a piece of a snapshot takes time, during which the node cannot apply log entries. So the
+// node must divide this work into short steps, and apply entries in between.
 TEST_F(NodeTest, APieceIsFilledOverSeveralStepsThatComeAtOnce) {
   lead_with_session();
   for (char name = 'a'; name < 'a' + 20; ++name) {
@@ -1510,8 +1505,8 @@ TEST_F(NodeTest, ALeadersSnapshotReplacesLogAndState) {
   EXPECT_EQ(node_->state().applied_index(), LogIndex(10));
 }
 
-// The node must not install a snapshot whose content does not match its index or its hash. After
-// installing it, the node could neither continue its log nor restart.
+// The node receives a snapshot that is labelled with a wrong log index or a wrong hash. It must not
+// install this snapshot, because it could then neither continue its log nor restart.
 TEST_F(NodeTest, ASnapshotThatIsNotWhatItClaimsIsIgnored) {
   start();
   follow(2);
@@ -1576,9 +1571,9 @@ TEST_F(NodeTest, AnEntryHasSoManyIncrementsAtTheMost) {
   for (uint64_t i = 1; i <= 5; ++i) EXPECT_EQ(value(i), static_cast<int64_t>(i));
 }
 
-// Several entries must fit into each segment of the log, so an entry must not become too large.
-// When an entry has reached 16 KiB, the next increment begins a new entry. Here, the counters have
-// long names, so this happens after fewer increments than usual.
+// The leader packs many increments into one log entry, but begins a new entry after 16 KiB. This
+// ensures that several entries fit into each log file. The test uses long counter names to reach
+// the limit quickly.
 TEST_F(NodeTest, AnEntryHasSoManyBytesAtTheMost) {
   lead_with_session();
   for (uint64_t i = 1; i <= 64; ++i) {
@@ -1706,9 +1701,9 @@ TEST_F(NodeTest, ALeaderAppliesAtOnceForSomebodyWaits) {
   expect_answer(1, Outcome::kOk, Reason::kNone);
 }
 
-// A follower normally waits a little before it applies committed entries. It must not wait if a
-// client has asked it for a read index, because the client is waiting to read the follower's state
-// at that index. The Redis front end reads in this way.
+// A follower normally waits a little before it applies committed entries. But a client that asks
+// for a read index, as the Redis front end does, is waiting to read these entries. The follower
+// must then apply them at once.
 TEST_F(NodeTest, AFollowerWhoseStateIsReadAppliesAtOnce) {
   start();
   follow(2);
@@ -1847,7 +1842,8 @@ TEST_F(NodeTest, AFollowerThatNeedsCompactedEntriesGetsTheSnapshotPieceByPiece) 
     ASSERT_NE(sent, nullptr);
     EXPECT_EQ(sent->piece, piece);
     EXPECT_EQ(sent->data.view(), storage_.pieces_[piece]);
-    // From these numbers, an administrator sees how much of the snapshot n3 has received.
+    // The leader must report how many pieces of the snapshot n3 has received, so that an
+    // administrator can follow the progress.
     const Raft::Follower follower = node_->raft().followers()[1];
     EXPECT_EQ(follower.received_piece_count, piece);
     EXPECT_EQ(follower.piece_count, storage_.pieces_.size());

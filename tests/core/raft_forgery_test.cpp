@@ -94,9 +94,8 @@ TEST_F(RaftForgery, NoFloodOfMessagesUsesUpTheTerms) {
 }
 
 TEST_F(RaftForgery, ANodeThatWasAwayForYearsCatchesUp) {
-  // Restart nodes 1 and 2 with a much higher term than node 3, as if they had gone on without it
-  // for years. The test makes up their logs, which therefore contradict the log of node 3. So tell
-  // the test harness not to check the Raft invariants.
+  // Restart nodes 1 and 2 with a huge term, as if they had run for years without node 3. Their logs
+  // are made up and contradict node 3's log, so switch off the checks of the Raft invariants.
   three.expect_forgery();
   for (const NodeNumber node : {1u, 2u}) three.boot(node, {Term(5'000'000'000), kNoNode}, {1, 1});
   three.run(10s);
@@ -123,9 +122,9 @@ TEST_F(RaftForgery, ALeaderIgnoresAnswersToWhatItNeverSent) {
   EXPECT_TRUE(serves(three, 1s));
 }
 
-// A follower's reply repeats the time at which the leader sent its request. This tells the leader
-// how recently it had contact with the follower. Here, n2 forges a time far in the future. If the
-// leader believed it, it would never step down, even after losing contact with all followers.
+// Each reply of a follower carries a timestamp, from which the leader knows when they last had
+// contact. Here, n2 forges a timestamp far in the future. The leader must not believe it, or it
+// would never step down after losing contact with its followers.
 TEST_F(RaftForgery, AnAnswerFromTheFutureIsNoContact) {
   AppendReply reply = answer();
   reply.success = true;
@@ -167,9 +166,9 @@ TEST_F(RaftForgery, CommittedEntriesStay) {
   EXPECT_EQ(three.raft(3).distrusted(), kNoNode);
 }
 
-// An attacker has replaced a committed entry in the log of n2, and has added newer entries. With
-// this log, n2 wins the election. But the other nodes reject its entries, because they contradict a
-// committed entry. So another node must become leader.
+// An attacker has rewritten n2's log, replacing a committed entry and adding newer ones. The longer
+// log lets n2 win an election. But the other nodes refuse to overwrite their committed entry, so
+// the group must elect another leader.
 TEST_F(RaftForgery, ALeaderWithForgedEntriesDoesNotStay) {
   three.expect_forgery();
   const uint64_t term = three.term(1);

@@ -18,9 +18,9 @@ constexpr size_t kHistoryMax = 4000;
 
 std::string name(NodeNumber node) { return fmt::format("n{}", node); }
 
-// Thrown when a CHECK fails, so that the failure is reported as a violation of the current test and
-// does not end the whole test program. Only tests may throw here: after a failed CHECK, the state
-// of the Raft object is unknown, and the object must not be used again.
+// The test harness throws this exception when a CHECK fails, so that only the current test fails
+// and the program goes on. The Raft object is then in an unknown state, and must not be used again.
+// For that reason, only tests may turn a CHECK into an exception.
 struct CheckFailure : std::runtime_error {
   using std::runtime_error::runtime_error;
 };
@@ -146,9 +146,8 @@ void RaftCluster::sync(NodeNumber number, size_t count) {
   step(number, {Synced{synced}});
 }
 
-// Makes the oldest `count` writes of the node durable, and sends the messages that had to wait for
-// them. Returns the number of the last write. The caller must still tell the node that the writes
-// are complete.
+// Makes the node's oldest `count` writes durable, and sends the messages that were waiting for
+// them. Returns the number of the last of these writes, which the caller must report to the node.
 uint64_t RaftCluster::finish_writes(Node& node, size_t count) {
   uint64_t synced = 0;
   for (; count > 0 && !node.writes.empty(); --count) {
@@ -341,8 +340,8 @@ void RaftCluster::step(NodeNumber number, std::vector<Input> inputs) {
     const Output before = output_;
     const uint64_t synced = finish_writes(node, SIZE_MAX);
     step_once(node, {Synced{synced}});
-    // The step for Synced has overwritten output_. Restore the list of refused inputs, because the
-    // caller wants to know which of its own inputs were refused.
+    // The extra step above has overwritten output_. Restore the list of refused inputs, because the
+    // caller still needs it.
     output_.refused = before.refused;
   }
 }

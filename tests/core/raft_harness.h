@@ -49,8 +49,8 @@ class RaftCluster {
     Duration deferral = Duration(0);
     Duration lease = Duration(0);
   };
-  // What remains on the disk after a crash: only the durable writes, or also the writes that had
-  // not completed.
+  // Which writes survive a crash: only the durable ones (kDurable), or also those that were still
+  // in progress (kAll).
   enum class Keep : uint8_t { kDurable, kAll };
 
   explicit RaftCluster(const Options& options);
@@ -58,8 +58,8 @@ class RaftCluster {
 
   // ---- Nodes and disks
 
-  // Restarts `node` with a new disk. The disk contains the given term and vote, and a log with one
-  // entry for each element of `terms`.
+  // Restarts `node` with a new disk that contains `hard_state` and a log. `terms` lists the terms
+  // of the log entries: {1, 1, 2} gives two entries of term 1 and one of term 2.
   void boot(NodeNumber node, HardState hard_state, const std::vector<uint64_t>& terms);
   // Restarts `node` with a new disk that contains `media`.
   void boot(NodeNumber node, Media media);
@@ -81,8 +81,8 @@ class RaftCluster {
   // Completes all pending writes of `node`. From now on, its writes become durable without a call
   // of sync().
   void sync_at_once(NodeNumber node);
-  // Completes the oldest `count` pending writes of `node`, and reports all of them to the node in a
-  // single Synced input.
+  // Makes the oldest `count` pending writes of `node` durable, and tells the node about all of them
+  // in one step.
   void sync(NodeNumber node, size_t count = SIZE_MAX);
   size_t unfinished_writes(NodeNumber node) const { return find(node).writes.size(); }
 
@@ -96,14 +96,13 @@ class RaftCluster {
   // Advances the clock to the node's next deadline, and wakes the node. For a follower or
   // candidate, this deadline is its election timeout.
   void timeout(NodeNumber node);
-  // Advances the clock of `node` so that it has not heard from a leader for the minimum election
-  // timeout. The node is then willing to vote for another node. The clock stops before the node
-  // would begin an election itself.
+  // Advances the clock of `node` until it no longer relies on its old leader, and is willing to
+  // vote for another node. This is not long enough for the node to begin an election itself.
   void lapse(NodeNumber node);
   // Lets time pass on all nodes. Every message arrives immediately, in the order of sending.
   void run(Duration duration);
 
-  // ---- Messages from the node `from` to the node `to`. 0 means any node.
+  // ---- Messages. In these functions, 0 for `from` or `to` means any node.
 
   // Delivers all messages that are in flight, then the messages that the nodes send because of
   // them, and so on until no messages are left.
@@ -151,15 +150,15 @@ class RaftCluster {
 
   void set_priority(NodeNumber node, uint64_t priority) { find(node).raft->set_priority(priority); }
 
-  // Gives one node any inputs, which it processes in a single step.
+  // Passes `inputs` to `node`, which processes all of them in a single step.
   void step(NodeNumber node, std::vector<Input> inputs);
 
   // ---- Shortcuts
 
-  // Makes `node` the leader. First lets enough time pass that the other nodes are willing to vote
-  // for it, then delivers all messages.
-  // REQUIRES: `node` can exchange messages with a quorum of the nodes. Its log is at least as up to
-  // date as the logs of all nodes in this quorum.
+  // Makes `node` the leader, by letting time pass and delivering all messages until it has won an
+  // election.
+  // REQUIRES: `node` can exchange messages with a quorum, and no node in this quorum has a more
+  // up-to-date log.
   void elect(NodeNumber node);
 
   // ---- Functions that look at the nodes
@@ -197,7 +196,7 @@ class RaftCluster {
     LogIndex first_index;  // 0 if the write contains no entries
     std::vector<Entry> entries;
   };
-  // A message that must not be sent before the write with the number `persist_number` is durable.
+  // An outgoing message that is held back until write number `persist_number` is durable.
   struct Held {
     uint64_t persist_number;
     Envelope envelope;

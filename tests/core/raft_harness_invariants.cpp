@@ -147,8 +147,8 @@ void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
     return fail(fmt::format("{}: committed up to {}, but not what others did", who, commit));
   }
   if (commit <= committed_.size()) return;
-  // A leader may commit an entry and lose its leadership in the same step. So also accept the
-  // commit if the node was the leader before this step.
+  // Only a leader may be the first to commit an entry. But it may step down in the same step, so
+  // also accept a node that was the leader before this step.
   if (!raft.is_leader() && !seen.leader) fail(who + ": a follower commits what no leader has");
   if (log[commit - 1].term != (raft.is_leader() ? raft.term() : seen.hard_state.term)) {
     fail(fmt::format("{}: commits {} of an older term by counting", who, commit));
@@ -192,8 +192,8 @@ void RaftInvariants::check_vote_given(NodeId voter, Term term, NodeId candidate)
   }
 }
 
-// Checks that a message stays true even if its sender crashes right after sending it. So everything
-// that the message reports must already be durable on the sender (§3.8 of the Raft thesis).
+// Checks that everything that a message reports is already durable on the sender's disk. The
+// message then stays true even if the sender crashes (§3.8 of the Raft thesis).
 void RaftInvariants::on_send(const Envelope& envelope, const Media& media) {
   if (expects_forgery_) return;
   const NodeId from = node_of(envelope.from);

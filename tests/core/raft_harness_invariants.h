@@ -27,8 +27,8 @@ struct Media {
 
 class RaftInvariants {
  public:
-  // Called when a node starts or restarts. A restart resets the node's commit index and role, but
-  // not the data on its disk, so the checks must allow for this.
+  // Called when a node starts or restarts. The checks need to know this, because a restart resets
+  // the node's role and commit index.
   void on_start(const Raft& raft, const Media& media);
   // Called before a node processes a message.
   void on_receive(NodeId node, const Received& received);
@@ -59,15 +59,15 @@ class RaftInvariants {
     bool leader = false;
     std::vector<Entry> log;
   };
-  // A log entry that was seen on some node, and the term of the entry before it. They are needed to
-  // check log matching.
+  // A log entry that some node has stored, together with the term of the entry before it. The check
+  // of Raft's Log Matching property compares other logs with these values.
   struct Known {
     Entry entry;
     Term previous_term;
   };
-  // The highest `round` and the latest `sent_at` of all append requests that a node has received in
-  // one term. A reply copies these two fields from a request, so it must never contain higher
-  // values.
+  // The highest values of `round` and `sent_at` that a follower has received in the append requests
+  // of one term. A follower only copies these fields into its replies, so a higher value in a reply
+  // is a bug.
   struct Echo {
     uint64_t round_max = 0;
     Time sent_at_max = Time::min();
@@ -94,9 +94,8 @@ class RaftInvariants {
   // For each pending read: the highest index that was committed on any node when the read was
   // requested.
   std::map<uint64_t, LogIndex> reads_;
-  // For each node and term: the highest `round` and `sent_at` in the append requests that the node
-  // has received. A follower only copies these fields into its replies, so a reply with a higher
-  // value is a bug.
+  // For each node and term: the highest values of `round` and `sent_at` that the node has received.
+  // Its replies must never contain higher values.
   std::map<std::pair<NodeId, Term>, Echo> echoes_;
 };
 

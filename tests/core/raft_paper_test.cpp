@@ -287,8 +287,9 @@ TEST_F(RaftPaper, ALeaderSendsAgainUntilAllFollowersStore) {
   EXPECT_EQ(three.data_at(3, 2), "a");
 }
 
-// Figure 3.1 of the thesis, AppendEntries, step 5: a follower must not commit entries beyond the
-// last entry that this message has verified, even if the leader has already committed more.
+// A follower may commit only entries that it knows to match the leader's log. Here, the leader's
+// heartbeat says that entry 3 is committed, but confirms a match only up to entry 1. So the
+// follower must commit only entry 1 (figure 3.1 of the thesis, AppendEntries, step 5).
 TEST_F(RaftPaper, AHeartbeatCommitsNoMoreThanItVerifies) {
   three.boot(1, at_term(2), {1, 2});
   three.boot(3, at_term(2), {1, 2});
@@ -310,9 +311,9 @@ TEST_F(RaftPaper, AnEmptyAppendAcknowledgesOnlyWhatItVerifies) {
   EXPECT_EQ(newest<AppendReply>(three, 2, 1).match_index, LogIndex(1));
 }
 
-// A follower may acknowledge only entries that are known to match the log of the current leader.
-// Here, its entry 2 comes from an earlier leader and may differ from the new leader's. So after its
-// sync, it must acknowledge only entry 1.
+// A follower may acknowledge only entries that it knows to match the current leader's log. Here,
+// its entry 2 comes from an earlier leader. So it must acknowledge only entry 1, although both
+// entries are on its disk.
 TEST_F(RaftPaper, ASyncAcknowledgesOnlyWhatThisLeaderVerified) {
   five.elect(3);
   five.propose(3, "a");
@@ -381,8 +382,8 @@ TEST_F(RaftPaper, AVoterAcceptsAShorterLogOfALaterTermAndAnEqualOne) {
   EXPECT_EQ(three.noted(2, NoteKind::vote_granted), 2u);
 }
 
-// §3.6.2: A leader must not commit entries of older terms by counting the nodes that store them.
-// The transcript tests/core/transcripts/figure-8.txt shows the complete example from the thesis.
+// §3.6.2: A leader must not commit an entry of an older term just because a majority stores it.
+// tests/core/transcripts/figure-8.txt shows the complete example from the thesis.
 TEST_F(RaftPaper, EntriesOfOlderTermsAreNotCommittedByCounting) {
   RaftCluster cluster({.append_entry_count_max = 1});
   cluster.boot(1, at_term(1), {1, 1});
@@ -522,9 +523,9 @@ TEST_F(RaftPaper, TheServerWithTheHighestPriorityTakesOverOnceItHasCaughtUp) {
   EXPECT_EQ(three.violation(), "");
 }
 
-// n1 can reach all others, but they cannot reach each other. So only n1 can lead. But n5 has a
-// higher priority, so n1 tries to hand its leadership over to n5, which always fails. n1 must not
-// try this so often that its clients have to wait most of the time.
+// n1 is the only node that can reach the others, so only n1 can lead. But n5 has a higher priority,
+// so n1 keeps trying to hand over to n5, and fails. Clients have to wait during each attempt, so n1
+// must not try too often.
 TEST_F(RaftPaper, APriorityThatCannotBeMetDisturbsLittle) {
   five.elect(1);
   for (NodeNumber a : {2u, 3u, 4u, 5u}) {
@@ -545,10 +546,9 @@ TEST_F(RaftPaper, APriorityThatCannotBeMetDisturbsLittle) {
   EXPECT_EQ(five.violation(), "");
 }
 
-// A follower that has just heard from its leader normally refuses to vote for another node. A
-// leadership transfer is the exception, because the leader itself has asked for the election. So n2
-// must be elected at once, although no time has passed since the leader's last message. It must
-// also skip the pre-vote.
+// Followers normally refuse to vote just after they have heard from their leader. In a leadership
+// transfer they must vote anyway, because the leader itself wants the election. So n2 must be
+// elected at once, without a pre-vote.
 TEST_F(RaftPaper, ATransferDisregardsTheProtectionOfTheLeader) {
   three.elect(1);
   three.forget_notes();
@@ -593,8 +593,8 @@ TEST_F(RaftPaper, OnlyTheLeaderOfItsTermMakesAServerCampaign) {
   EXPECT_EQ(three.term(2), 1u);
 }
 
-// ---- Full disks. A node with a full disk stores no new entries, except no-ops. It must store
-// no-ops, because a new leader can serve reads only after it has committed one.
+// ---- Full disks. A node with a full disk stores no new entries. The only exception is a new
+// leader's no-op, because the leader cannot serve reads until that entry is committed.
 
 TEST_F(RaftPaper, WithAllDisksFullANewLeaderCommitsItsNoOpAndServesReads) {
   three.elect(1);
@@ -678,10 +678,10 @@ TEST_F(RaftPaper, AFollowerThatIsSilentOrDamagedTakesNothingEither) {
   EXPECT_TRUE(five.raft(1).lacks_room());
 }
 
-// A damaged follower that has forgotten its vote must get the leader's whole log back before its
-// repair ends. For other damaged followers, the committed entries are enough. The reason is that
-// this follower may have been a candidate, and votes for it may still be in flight. It won those
-// votes with its old log, so it must not become the leader with a log that is less up to date.
+// A damaged follower normally needs only the committed entries to complete its repair. But if it
+// has also forgotten its vote, it needs the leader's whole log. It may have been a candidate before
+// the damage, and delayed votes could still elect it. Those votes were given for its old log, so
+// its new log must be at least as up to date.
 TEST_F(RaftPaper, AFollowerThatHasForgottenItsVotesMustRestoreTheWholeLog) {
   for (const bool votes_lost : {false, true}) {
     RaftCluster cluster;
@@ -759,12 +759,11 @@ TEST_F(RaftPaper, AReadDoesNotCountAnswersFromBeforeIt) {
   EXPECT_FALSE(three.read_ready(read).has_value());
 }
 
-// The answer to a heartbeat from an earlier term must not confirm a read. This could happen because
-// a leader numbers its rounds of heartbeats afresh in every term, so an old number can look
-// current.
+// A leader confirms reads with numbered rounds of heartbeats. The numbers start again in every
+// term, so the answer to an old heartbeat can look current. Such an answer must not confirm a read.
 //
-// Here, node 1 leads in term 1 and again in term 3. A heartbeat from term 1 is delayed until term
-// 3, and the follower's refusal then reaches node 1.
+// Here, node 1 leads in term 1 and again in term 3. One of its heartbeats from term 1 is delivered
+// and answered only in term 3.
 TEST_F(RaftPaper, AReadIsNotConfirmedByAnswersToAnEarlierLeadership) {
   three.elect(1);
   three.read(1);
@@ -829,9 +828,9 @@ TEST_F(RaftPaper, APreVoteChecksTheLog) {
   EXPECT_EQ(three.noted(2, NoteKind::pre_vote_refused_log_behind), 1u);
 }
 
-// Followers normally refuse a pre-vote if they have recently heard from a leader. But they must
-// grant it if the request comes from that leader itself, which has just stepped down
-// (hashicorp/raft #605).
+// A follower that has recently heard from its leader normally refuses pre-votes. But if that leader
+// has stepped down and now asks for a pre-vote itself, the follower must grant it (hashicorp/raft
+// #605).
 TEST_F(RaftPaper, FollowersGrantThePreVoteOfTheirOwnLeader) {
   three.elect(1);
   three.crash(3);
@@ -843,8 +842,8 @@ TEST_F(RaftPaper, FollowersGrantThePreVoteOfTheirOwnLeader) {
   EXPECT_EQ(three.noted(2, NoteKind::pre_vote_granted), 2u);
 }
 
-// A pre-candidate that grants its vote to another node must stop its own pre-vote. Otherwise, it
-// would compete with the candidate that it has voted for.
+// A node that is asking for pre-votes must stop doing so when it votes for another node. Otherwise,
+// it would compete with the candidate that it has just voted for.
 TEST_F(RaftPaper, AServerThatGrantsAVoteBacksItsCandidate) {
   three.boot(2, at_term(1), {});
   three.timeout(2);
@@ -987,9 +986,9 @@ TEST_F(RaftPaper, ANewLeaderCommitsNothingDuringTheLeaseOfTheOldOne) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
-// A leader with a lease answers reads without asking the other nodes, so a new leader must not
-// commit anything until that lease has expired. A follower forgets the lease when it restarts. It
-// must learn about it again from the next heartbeat, in case it becomes the next leader.
+// A leader with a lease answers reads on its own, so its successor must commit nothing until the
+// lease has expired. Every follower must therefore know about the lease. A follower that has
+// restarted must learn about it again from the next heartbeat.
 TEST_F(RaftPaper, ARestartedNodeLearnsOfTheLeaseAgain) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
@@ -1018,9 +1017,9 @@ TEST_F(RaftPaper, AfterATransferTheNewLeaderNeedNotWaitForALease) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
-// The leader asks node 2 to take over, but the transfer times out. The request may still arrive
-// later and make node 2 the leader. So for the rest of its term, the old leader must not rely on a
-// lease to answer reads.
+// The leader asks node 2 to take over, but nothing happens. The request may only be delayed, so
+// node 2 could still become the leader at any moment. The old leader must therefore not use a lease
+// for reads during the rest of its term.
 TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);

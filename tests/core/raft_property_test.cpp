@@ -57,8 +57,8 @@ enum class Kind : uint8_t {
 // enum Kind.
 constexpr std::array<int, 23> kWeights = {30, 20, 4, 12, 4, 4, 1, 10, 2, 4, 14, 6,
                                           6,  3,  8, 10, 4, 1, 3, 3,  3, 2, 4};
-// Kinds of actions that disturb the group. Each seed disables about half of them. So in some runs
-// the group makes much progress, while other runs have many faults.
+// The kinds of actions that disturb the group. Each run uses a random half of them, so that some
+// runs make much progress while others have many faults.
 constexpr Kind kTroubles[] = {Kind::kDeliverAny, Kind::kDeliverTwice, Kind::kReplay,
                               Kind::kDrop,       Kind::kDropMany,     Kind::kAdvanceLong,
                               Kind::kTimeout,    Kind::kCrash,        Kind::kCut,
@@ -94,17 +94,17 @@ struct Action {
   uint64_t b;
 };
 
-// A list of random actions. If the list makes the test fail, rapidcheck tries to shorten it by
-// removing one part after the other. `chunk` and `at` remember the size and the position of the
-// last removed part, so that the next attempt can continue there.
+// A list of random actions. If it makes the test fail, rapidcheck shortens it by trying to remove
+// one part at a time. `chunk` and `at` are the size and the position of the part that was removed
+// last.
 struct Actions {
   std::vector<Action> list;
   size_t chunk = 0;  // how many actions the last attempt removed; 0 at the start
   size_t at = 0;
 };
 
-// Prints the kinds of the actions, for rapidcheck. The narration of the run tells what each action
-// did, and to which node.
+// rapidcheck calls this function to print a failing list of actions. It prints only their kinds,
+// because the test prints the details separately.
 void showValue(const Actions& actions, std::ostream& out) {
   for (const Action& action : actions.list) {
     out << "\n  " << kKindNames[static_cast<size_t>(action.kind)];
@@ -112,11 +112,10 @@ void showValue(const Actions& actions, std::ostream& out) {
 }
 
 // Returns shorter versions of a failing list of actions, for rapidcheck to try. Each version leaves
-// out one part of the list: first a half, then a quarter, and so on down to a single action.
+// out one part: first a half, then a quarter, and so on down to a single action.
 //
-// When a shorter version still fails, this function continues with the same size and position of
-// the part to leave out. rapidcheck's own shrinking would start all over again, which is too slow,
-// because each attempt takes milliseconds.
+// After a successful removal, the search continues from the same place. rapidcheck's built-in
+// method would start from the beginning each time, which is too slow.
 rc::Seq<Actions> smaller(const Actions& actions) {
   std::vector<std::pair<size_t, size_t>> cuts;  // size and position of the part to remove
   const size_t size = actions.list.size();
@@ -136,8 +135,8 @@ rc::Seq<Actions> smaller(const Actions& actions) {
                       });
 }
 
-// Chooses one action. `seed` determines which kinds of actions are enabled, and `bits` selects one
-// of them.
+// Returns a random action, chosen by the random number `bits`. The run's `seed` decides which kinds
+// of actions can occur at all.
 Action action_of(uint64_t seed, uint64_t bits) {
   std::array<int, 23> weights = kWeights;
   for (Kind trouble : kTroubles) {
@@ -189,9 +188,8 @@ class World {
       cluster_.start(i);
       cluster_.sync_at_once(i);
     }
-    // Run for at least twelve election timeouts. During this time, votes may split, and a leader
-    // may still lose its position because of a pre-vote that was granted long ago. After that, the
-    // leader must be stable.
+    // Give the group at least twelve election timeouts to settle on a leader. It may need several
+    // elections, because votes can split and old pre-votes can still unseat a leader.
     cluster_.run(24s);
     if (!cluster_.violation().empty()) return cluster_.violation();
     if (!serves()) return "no leader long after all is well again";
@@ -353,8 +351,8 @@ class World {
   }
 
   RaftCluster cluster_;
-  // The number of the last proposal or read that this class has created. It starts at 1000 to avoid
-  // the numbers that cluster_ assigns.
+  // The number of the last proposal or read that this class has created. It starts at 1000, so that
+  // it does not collide with the numbers that cluster_ gives to its own requests.
   uint64_t proposed_ = 1000;
 };
 
@@ -415,8 +413,8 @@ RC_GTEST_PROP(RaftProperty, NoInvariantBreaksInAShrinkableWorld, ()) {
   if (!wrong.empty()) fail(wrong);
 }
 
-// Checks that a list of 400 actions is shrunk in few runs, because each run takes milliseconds and
-// a developer waits for the result.
+// Shortening a failing list of 400 actions must take only a few attempts. Each attempt is a whole
+// test run, and a developer is waiting for the result.
 TEST(RaftProperty, ALongListShrinksInFewRuns) {
   Actions actions;
   actions.list.assign(400, Action{Kind::kRun, 0, 0});
@@ -440,9 +438,8 @@ TEST(RaftProperty, ALongListShrinksInFewRuns) {
   EXPECT_LT(runs, 100);
 }
 
-// Runs random actions like the rapidcheck test above, but with fixed seeds, and without shrinking a
-// failing list. So this test has time for more actions, and a developer can repeat a failing seed
-// on its own.
+// Runs random actions with fixed seeds, so that a failure is easy to repeat. Unlike the rapidcheck
+// test above, it does not shorten a failing list of actions, and can therefore afford longer lists.
 TEST(RaftProperty, NoInvariantBreaksOverFixedSeeds) {
   constexpr uint64_t kActions = 600;
   Totals totals;

@@ -237,7 +237,8 @@ class Interpreter {
   std::map<std::string, std::vector<Envelope>> copies_;
 };
 
-// One block of a transcript. Comment lines before its commands belong to the block.
+// One block of a transcript file: some commands, the comment lines above them, and the output that
+// they are expected to produce.
 struct Block {
   Words comments;
   Words commands;

@@ -122,9 +122,9 @@ RC_GTEST_PROP(RecordProperty, AnyBytesAreSafe, (const std::string& bytes)) {
 TEST(Record, ExampleInReadme) { EXPECT_EQ(readme_example("record"), hex_of(one_record("hits+5"))); }
 
 #ifndef TALLY_SANITIZED
-// Bytes::passing() stores short-lived data, such as the name in a request. This data must not share
-// a memory block with log entries, which live much longer. Otherwise, a single entry could keep a
-// whole block of unneeded names from being freed.
+// Bytes::passing() is for short-lived data, such as the name in a request. It must not use the same
+// memory blocks as log entries, which live much longer. Otherwise, a single log entry could keep a
+// whole block of garbage in memory.
 TEST(Bytes, WhatPassesDoesNotLieBesideWhatStays) {
   std::vector<Bytes> log;
   const void* passing = nullptr;

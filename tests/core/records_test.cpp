@@ -79,8 +79,8 @@ TEST(Records, RefusesCommandsForRecordsThatHaveChanged) {
   EXPECT_EQ(execute(records, "merge hosts a@1 env=qa"), "version=3 count=1");
   EXPECT_EQ(execute(records, "delete hosts a@1"),
             "refused: the record 'a' was changed after version 1: it has version 3");
-  // "{}@2" means: delete all records, but only if none of them was changed after version 2. Record
-  // `a` has version 3, so the command is refused and deletes nothing, not even `b`.
+  // The second command below deletes all records, provided that none has changed since version 2.
+  // Record `a` has version 3, so nothing may be deleted, not even `b`.
   const uint64_t hash = records.hash();
   EXPECT_EQ(execute(records, "delete hosts {}@2"),
             "refused: the record 'a' was changed after version 2: it has version 3");
@@ -121,12 +121,12 @@ TEST(Records, LimitsTheWorkOfARequest) {
   const uint64_t hash = records.hash();
   EXPECT_TRUE(execute(records, "delete hosts {}").starts_with("refused: too many records"));
   EXPECT_TRUE(execute(records, "delete hosts {!n}").starts_with("refused: too many records"));
-  // This command matches no record, but it must be refused as well. Each record has a different
-  // value of `n`, so even with the index, the command would have to examine too many of them.
+  // This command would delete nothing, but it must be refused too, because it is too much work to
+  // find that out. It would have to compare 12,000 different values of `n`.
   EXPECT_TRUE(execute(records, "delete hosts {n<0}").starts_with("refused: too many records"));
   EXPECT_EQ(records.hash(), hash);
-  // The query stops at its limit of work without having found a match. `next` tells the client
-  // where to continue.
+  // A query that reaches the limit of work is not refused, but stops early. `next` tells the client
+  // at which record to continue.
   EXPECT_TRUE(read(records, "select hosts {!n}").starts_with("version=12000 next=h"));
   // A selector with 400 more conditions takes longer to check for each record, so the query must
   // stop after fewer records.

@@ -24,9 +24,8 @@ struct Step {
   uint64_t count_max = 0;  // for kOpen and kAddOnce
   uint64_t key = 0;        // only for kAddOnce
   uint64_t origin = 0;     // only for kAddOnce
-  // The increment and its session, for kAdd, kClose and kAddOnce. `request.session` is not a real
-  // session id, but says which session to use: 0 for the newest one, 1 for the one before it, and
-  // so on.
+  // Used by kAdd, kClose and kAddOnce. Here, `request.session` is not a real session id: 0 selects
+  // the newest session, 1 the one before it, and so on.
   SessionIncrement request;
 };
 
@@ -133,10 +132,10 @@ class Model {
     return answer_first(key.done, step.request, index);
   }
 
-  // Returns true if the table of idempotency keys has room for the key of `step`. One client
-  // address must not be able to fill the table. So an address that holds 10 keys, for example, gets
-  // another one only if more than 10 places are free. An address's keys for increments and its keys
-  // for questions about an outcome are counted separately.
+  // Returns true if the table of idempotency keys has room for the key of `step`. To keep one
+  // client address from filling the table, an address that already holds N keys gets another one
+  // only if more than N places are free. Keys that were used only to ask for an outcome are counted
+  // separately.
   bool has_room_for_key(const Step& step) const {
     if (keys_.size() >= step.count_max) return false;
     const auto held = static_cast<uint64_t>(std::ranges::count_if(keys_, [&](const auto& each) {

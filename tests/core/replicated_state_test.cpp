@@ -118,7 +118,8 @@ TEST_F(CounterListTest, OnlyCountersWithThePrefixAreListedInTheirOrder) {
   EXPECT_EQ(page("x"), List{});
 }
 
-// A list can be very long, and anybody may ask for it. So each answer contains only a part of it.
+// Any client may ask for the list of counters, which can be very long. So the list must be returned
+// in pages of limited size.
 TEST_F(CounterListTest, APageHasALimitAndTheNextOneContinues) {
   const SessionId session = opened();
   constexpr uint64_t kCount = 1000;
@@ -186,9 +187,9 @@ TEST_F(ReplicatedStateTest, RepeatedSequenceIsAnsweredNotExecuted) {
   EXPECT_EQ(hits(), 6);
 }
 
-// If a different command reuses a session's sequence number, it must be rejected, and must not get
-// the stored answer of the first command. Otherwise, an attacker could use a client's sequence
-// numbers in advance. The client's increments would then seem to succeed, but never be executed.
+// A command that reuses the sequence number of a different command must be rejected. It must not
+// get that command's stored answer. Otherwise, an attacker could use up a client's sequence numbers
+// in advance, and the client's increments would seem to succeed without being executed.
 TEST_F(ReplicatedStateTest, AnAnswerBelongsToOneCommand) {
   const SessionId session = opened();
   const Result first = add(session, 1, 0, 1, "junk");
@@ -286,8 +287,8 @@ TEST_F(ReplicatedStateTest, TheKeysOfOneAddressLeaveRoomForOthers) {
 }
 
 // A few clients must not be able to fill the table of idempotency keys. So each client address may
-// take only half of the room that the other addresses have left. In a table for 16 keys, the first
-// address can store 8 keys, the second 4, and so on.
+// take only half of the free space. In a table for 16 keys, the first address can store 8 keys, the
+// second 4, and so on.
 TEST_F(ReplicatedStateTest, AFewAddressesCannotFillTheTableOfKeys) {
   uint64_t last_key = 0;
   const auto fill = [&](uint64_t origin) {
@@ -323,10 +324,10 @@ TEST_F(ReplicatedStateTest, AnAddressWithoutRoomForKeysCanStillAskForAnOutcome) 
   EXPECT_EQ(send(4, {.delta = 1}), ok(2));
 }
 
-// An expired idempotency key stays in the table for a while. A new command with the same key can
-// reuse its place, so the command must be executed even if the table is full. This guards against a
-// bug in which the node removes the old key and then refuses the command. The node would then have
-// forgotten the first command, and would wrongly report that it was never applied.
+// An expired idempotency key stays in the table for a while. A new command with the same key takes
+// its place, and so must be executed even if the table is full. The node must not remove the old
+// key and then refuse the command. It would then wrongly report that no command with this key was
+// ever applied.
 TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 2), ok(1));
   EXPECT_EQ(add_once({0, 2}, {.delta = 1}, 1000, 2), ok(2));
@@ -430,9 +431,9 @@ TEST_F(ReplicatedStateTest, AClosedSessionIsExpiredAndMakesRoom) {
   EXPECT_EQ(hits(), 5);
 }
 
-// When a session is closed, its deadline stays in a heap. This test closes so many sessions that
-// the heap must be rebuilt without these old deadlines. The remaining sessions must still expire at
-// the right time.
+// The deadlines of sessions are kept in a heap, which is rebuilt when too many of them belong to
+// closed sessions. This test closes enough sessions to cause a rebuild. The open sessions must
+// still expire at the right time.
 TEST_F(ReplicatedStateTest, ManyClosedSessionsLeaveTheOthersTheirTime) {
   const SessionId quick = opened(10);
   const SessionId slow = opened(1000);
@@ -528,8 +529,9 @@ class StateHashTest : public ReplicatedStateTest {
   }
   // Exchanges the two states, so that the next commands change the other state.
   void swap() { std::swap(state_, other_); }
-  // Brings both states to the same log index, and makes their sessions forget the answers to all
-  // earlier commands. These answers then no longer affect the hashes.
+  // The hash of a state also covers its log index and the answers that its sessions remember. This
+  // function makes both equal in the two states, so that they cannot cause a difference between the
+  // hashes.
   void forget_answers() {
     for (int i = 0; i < 2; ++i) {
       while (state_.applied_index() < LogIndex(10)) noop();

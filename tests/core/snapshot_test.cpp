@@ -109,8 +109,8 @@ RC_GTEST_PROP(Snapshot, EqualsThePrefixAndTheLogGoesOnFromIt, ()) {
     SnapshotReader reader(state, piece_bytes);
     bool last = false;
     while (!last) {
-      // Sometimes fill the piece of the snapshot in several small parts, and apply log entries in
-      // between.
+      // In some runs, build each piece of the snapshot in several steps, and apply log entries
+      // between the steps.
       for (size_t part = 0; part < parts; ++part) {
         if (reader.fill(work_bytes)) break;
         if (next < count) state.apply(entries[next++]);
@@ -187,9 +187,9 @@ TEST(Snapshot, ALaterFormatIsNamed) {
   EXPECT_NE(loader.add(piece).find("format 5"), std::string::npos);
 }
 
-// A piece of a snapshot must have room for at least one whole item, such as a session, even if the
-// configured size is a single byte. Otherwise, sending the snapshot would need a round trip for
-// every byte.
+// Snapshots are sent in pieces, with one round trip for each piece. Even if the configured piece
+// size is a single byte, a piece must hold at least one whole item, such as a session. Otherwise,
+// sending a snapshot would be far too slow.
 TEST(Snapshot, APieceHasRoomForAWholeItem) {
   ReplicatedState state = counter_state();
   state.apply({LogIndex(1), Term(1), LogTime(1), EntryType::kCommand, open_data()});
@@ -226,8 +226,8 @@ class Text final : public SmallStateMachine {
   std::string text_;
 };
 
-// The snapshot of this state is a single item. It is too long for one piece, so it must be divided
-// and put together again.
+// This state machine saves its whole state as one long text. The text does not fit into one piece
+// of a snapshot, so it must be split up and joined again.
 TEST(Snapshot, ASmallStateMachineIsSavedAsItWas) {
   const std::string old_text(200'000, 'x');
   ReplicatedState state(std::make_unique<Text>());

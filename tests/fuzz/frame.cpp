@@ -1,9 +1,9 @@
-// Fuzz target for all bytes that arrive from other nodes, or from clients that use Tally's own
+// Fuzz target for the bytes that arrive from other nodes, or from clients that use Tally's own
 // protocol. `./dev fuzz frame` builds and runs it.
 //
-// The target decodes the input as it is. It also puts the input into frames with correct checksums.
-// Otherwise, the checksums would reject nearly all inputs, and the code behind them would not be
-// tested. If an input can be decoded, the target also encodes the result and decodes it again.
+// The target first decodes the raw input. Nearly all inputs fail there because of their checksums,
+// so it also wraps the input in frames with correct checksums. Whatever can be decoded is then
+// encoded and decoded again.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>

@@ -224,8 +224,8 @@ class PeerFuzz {
     return Bytes(data);
   }
 
-  // Returns one piece of a snapshot. The state in the snapshot is valid, but the snapshot's id may
-  // be wrong.
+  // Returns a message with one piece of a snapshot. The data is valid, but the message may label it
+  // with a wrong snapshot id.
   SnapshotRequest snapshot_piece() {
     ReplicatedState state(std::make_unique<Counters>());
     const uint64_t last = 1 + forger_.choose(64);
@@ -249,9 +249,9 @@ class PeerFuzz {
     return request;
   }
 
-  // Sends a client's request to `node`: close a session that does not exist. The answer shows that
-  // the group works, because the nodes must commit a log entry before they answer. The request can
-  // be repeated any number of times, and always succeeds.
+  // Sends `node` a client request, to see whether the group still works. The request closes a
+  // session that does not exist. This is harmless and can be repeated, but the group must commit a
+  // log entry to answer it.
   void ask(uint64_t node) {
     members_[node - 1]->receive(
         {kFirstClient, endpoint_of(NodeId(node)),
@@ -259,10 +259,9 @@ class PeerFuzz {
                        .operation = CloseSessionRequest{SessionId(1'000'000)}}});
   }
 
-  // Checks that the group can execute requests again after the attack with forged messages. The
-  // group gets one minute for this, plus the duration of the attack. It needs the extra time if the
-  // attacked node's term has risen far above the others, because catching up can take as long as
-  // the rise did.
+  // Checks that the group serves requests again after the attack. It gets one minute, plus as much
+  // time as the attack took. The extra time is needed because the attack may have driven one node's
+  // term up, and the other nodes can take equally long to catch up.
   void expect_service() {
     served_ = false;
     const Time until = now_ + (now_ - kBegin) + std::chrono::seconds(60);

@@ -16,8 +16,8 @@ constexpr Time kStart = Time(std::chrono::hours(1));
 
 class BatchingTest : public testing::Test {
  protected:
-  // Tells `batching_` about one iteration of the leader's event loop. The iteration begins and ends
-  // at the time `at`.
+  // Tells `batching_` that the leader's event loop has run once, at the time `at`. `last` and
+  // `committed` are the leader's last log index and its commit index.
   void turn(Duration at, uint64_t last, uint64_t committed, bool heard = true, bool leads = true,
             size_t answered = 10) {
     batching_.on_turn({.began = kStart + at,
@@ -29,9 +29,8 @@ class BatchingTest : public testing::Test {
                        .committed = LogIndex(committed),
                        .applied_count = committed});
   }
-  // Simulates a batch of `count` requests that takes 500 microseconds to commit. After the commit,
-  // Batching may decide to wait for the clients' next requests. If it does, `back` is the number of
-  // requests that arrive during this wait.
+  // Simulates a batch of `count` requests that takes 500 microseconds to commit. If Batching then
+  // waits for the clients to send their next requests, `back` of them do so in time.
   void batch(uint64_t count, uint64_t back) {
     now_ += microseconds(10);
     turn(now_, last_ + count, last_);
@@ -52,8 +51,8 @@ TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
   EXPECT_EQ(batching_.deaf_until(), Time::min());
   turn(microseconds(0), 110, 100);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
-  // deaf_until() is the end of the pause in which the leader does not read from its clients.
-  // Messages from other nodes must not extend this pause.
+  // The leader does not read from its clients until the time deaf_until(). A message from another
+  // node must not postpone this time.
   turn(microseconds(300), 115, 105, /*heard=*/false);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.keeps());
@@ -97,8 +96,9 @@ TEST_F(BatchingTest, NeverWaitsLongerThanItLeavesClientsAlone) {
   EXPECT_EQ(batching_.keeps_until(), kStart + microseconds(902'000));
 }
 
-// Batching waits until all clients that were answered have sent their next requests. If 40
-// increments shared one log entry, it must wait for 40 requests, and not for one.
+// After a commit, the leader waits for each client that it has answered to send its next request.
+// Here, one log entry contains 40 increments, so it must wait for 40 requests, and not just for
+// one.
 TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
   const auto turn_with = [&](uint64_t last, uint64_t committed, uint64_t applied_count) {
     batching_.on_turn({.began = kStart,
@@ -133,9 +133,9 @@ TEST_F(BatchingTest, WaitsForFewConnectionsOnly) {
   EXPECT_TRUE(batching_.keeps());
 }
 
-// After a commit, the leader waits for the next requests of the clients that it has just answered.
-// If it has answered no clients, it must not wait. This happens, for example, if the committed
-// entries come from an earlier leader.
+// After a commit, the leader waits for the clients that it has just answered to send their next
+// requests. It must not wait if it has answered nobody, for example because the entries came from
+// an earlier leader.
 TEST_F(BatchingTest, WaitsForNobodyWhenNobodyWasAnswered) {
   turn(microseconds(0), 200, 100);
   turn(microseconds(300), 200, 200, true, true, 0);
@@ -168,7 +168,8 @@ TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // When clients come back with new requests, Batching waits for them again.
+  // Now all clients send their next requests in time, so Batching must go back to waiting for them
+  // after every batch.
   for (int i = 0; i < 64; ++i) batch(10, 10);
   EXPECT_TRUE(waited_);
   batch(10, 10);

@@ -13,8 +13,8 @@ namespace {
 // Lets clients connect and disconnect. Each test chooses its own numbers for the clients.
 class ClientSlotsTest : public testing::Test {
  protected:
-  // Simulates a client that connects from the address `origin`. Returns true if the client gets a
-  // connection slot. If another client must give up its slot, disconnects that client.
+  // Connects `client` from the address `origin`. Returns false if there is no room for it. If
+  // another client has to make room, that client is disconnected.
   bool come(uint64_t client, uint64_t origin) {
     const ClientSlots::Room room = slots_.find_room(Origin(origin));
     if (!room.found) return false;
@@ -49,9 +49,9 @@ TEST_F(ClientSlotsTest, OthersGetAPlaceFromTheAddressWithTheMost) {
   EXPECT_EQ(displaced_, 2u) << "the client that has been silent for longest";
   EXPECT_TRUE(come(6, 9));
   EXPECT_EQ(displaced_, 3u);
-  // The server has room for four connections. Address 7 now has two of them, and addresses 8 and 9
-  // have one each. Further clients from these addresses are refused, because moving a connection
-  // from one address to another would be no fairer. A client from a new address still gets in.
+  // All four connections are in use: address 7 has two, and addresses 8 and 9 have one each. This
+  // is as fair as possible, so none of them gets another connection. But a new address must still
+  // get one.
   EXPECT_FALSE(come(7, 8));
   EXPECT_FALSE(come(7, 7));
   EXPECT_TRUE(come(7, 10));

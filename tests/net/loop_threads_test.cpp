@@ -57,15 +57,15 @@ TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
         });
         EXPECT_FALSE(kept);
         back = true;
-        // While this thread was blocked, the other thread took over the event loop. So this return
-        // value is ignored.
+        // Returning false would normally end the event loop. Here it has no effect, because the
+        // other thread has taken over the loop.
         return false;
       }
     } else {
       EXPECT_NE(std::this_thread::get_id(), stuck);
       if (others == 0) taken_over = monotonic_now();
-      // The first thread is still blocked. So if this thread blocked as well, no thread could run
-      // the event loop. may_block() must therefore return false.
+      // The first thread is still blocked, so this thread must not be allowed to block too. Nobody
+      // would be left to run the event loop.
       if (others < 3) {
         EXPECT_FALSE(threads.may_block());
       }
@@ -84,9 +84,8 @@ void wait_for(const std::atomic<bool>& flag) {
   while (!flag) std::this_thread::sleep_for(milliseconds(1));
 }
 
-// The first thread blocks, so the second thread takes over the event loop. Then the second thread
-// blocks, so the first thread gets the loop back and ends it. run() must not return before the
-// second thread has finished its blocking call.
+// run() must not return while a thread is still blocked. Here, the two threads take turns to block.
+// The first thread ends the event loop while the second one is blocked, and must then wait for it.
 TEST(LoopThreads, EndsOnlyWhenTheOtherThreadIsBack) {
   LoopThreads threads(milliseconds(2));
   const std::thread::id first = std::this_thread::get_id();

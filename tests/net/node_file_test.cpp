@@ -141,10 +141,10 @@ TEST_F(NodeFileTest, AFileWithoutAKeyGetsOne) {
   ASSERT_EQ(file.load(directory_), "");
   const std::string proof = file.prove_batch(7);
   EXPECT_TRUE(file.is_proven(9, "made with a lost key"));
-  // The file had no secret key, so load() has created one. store_members() must not save the new
-  // key, because a node with a saved key no longer believes the batch numbers that its peers hold
-  // from the old key. The node must first have these numbers in its own file, or a crash would lose
-  // them. Only store_batches() saves both together.
+  // The file had no signing key, so load() has created one. store_members() must not save it yet.
+  // Once the key is saved, the node rejects the older reports in which its peers tell it how long
+  // its log once was. So the node must save that length at the same time, which only
+  // store_batches() does.
   ASSERT_EQ(file.store_members({LogIndex(5), {{.id = NodeId(3), .directory_id = 0x33}}}), "");
   NodeFile again;
   ASSERT_EQ(again.load(directory_), "");
@@ -156,8 +156,8 @@ TEST_F(NodeFileTest, AFileWithoutAKeyGetsOne) {
   EXPECT_FALSE(last.is_proven(9, "made with a lost key"));
 }
 
-// A node that has lost its log reads old lists of members while it catches up. The file NODE must
-// ignore these lists, because it already contains a newer one.
+// While a node fetches its lost log again, it comes across old lists of members. They must not
+// overwrite the newer list in the file NODE.
 TEST_F(NodeFileTest, AnOldListOfMembersChangesNothing) {
   NodeFile file;
   ASSERT_EQ(file.load(directory_), "");
@@ -184,8 +184,9 @@ TEST_F(NodeFileTest, ANewNodeAcceptsEveryPeerUntilItIsAMember) {
   EXPECT_FALSE(file.accepts(NodeId(3), 0x44, /*peer_was_added=*/true));
 }
 
-// The line `batch` proves that the node has written a log. If a file without this line were
-// accepted, a node that has lost its log would think that it starts for the first time.
+// The line `batch` in the file NODE shows that the node once had a log. If somebody removes the
+// line, the file must be rejected. Otherwise, a node that has lost its log would think that it has
+// never run.
 TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
   std::string text = read();
   const std::string began = "batch: 5\n";
@@ -194,8 +195,8 @@ TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
 }
 
 // `tallyctl unsafe-recover` makes one node the only member of its group. The former members must
-// stay locked out, even if a new member later gets one of their ids. They are recognised by the ids
-// of their data directories.
+// stay locked out, even if a new member later reuses one of their node ids. So the node remembers
+// them by the ids of their data directories.
 TEST_F(NodeFileTest, ANodeThatWasLeftBehindIsRecognisedByItsDirectory) {
   const Member self{.id = NodeId(1), .directory_id = 0x1234};
   const Member added{.id = NodeId(3), .directory_id = 0x4712};

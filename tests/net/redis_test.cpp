@@ -154,9 +154,8 @@ class RedisTest : public testing::Test, protected RedisOwner {
   Duration skipped_{0};  // how far the server's clock is ahead of the real time
   bool leads_ = true;
   std::string leader_address_;
-  // Set this to 1 or more to make reads wait. The fake node then answers with a read index that is
-  // this many entries ahead of what it has applied, so the Redis server must wait for these
-  // entries.
+  // Set this to make reads wait. The fake node then gives each read a read index that lies this
+  // many entries beyond the last applied one.
   uint64_t index_ahead_ = 0;
   std::deque<Envelope> requests_;
   std::unique_ptr<RedisServer> server_;
@@ -636,9 +635,9 @@ TEST_F(RedisTest, ASessionIdIsLongAndCannotBeGuessed) {
   EXPECT_EQ(counters_in(state_).value("a"), 0);
 }
 
-// The front end uses one session for all plain increments. An attacker knows the number of this
-// session, but not its secret. So the attacker must not be able to use up its sequence numbers.
-// Otherwise, later increments of other clients would be lost.
+// The Redis front end sends all plain increments through one shared session. An attacker can guess
+// its number, but not its secret. The attacker must not be able to use up the session's sequence
+// numbers, because the increments of other clients would then be lost.
 TEST_F(RedisTest, AStrangerCannotMakeIncrementsVanish) {
   EXPECT_EQ(ask("INCR orders"), ":1\r\n");
   for (int sequence = 2; sequence < 64; ++sequence) {
@@ -748,9 +747,9 @@ TEST_F(RedisTest, AnOutcomeIsFinal) {
   EXPECT_EQ(counters_in(state_).value("a"), 8);
 }
 
-// A client asks for the outcome of an earlier increment, and this question gets no answer. The
-// client must be told that the outcome is unknown. "Not applied" would be wrong, because the
-// increment itself may have been applied.
+// A client asks whether an earlier increment was applied, and the cluster fails to answer. The
+// client must be told "unknown". "Not applied" would be misleading, because only the question has
+// failed, and the increment may have succeeded.
 TEST_F(RedisTest, AnUnansweredQuestionSaysNothingAboutTheIncrement) {
   ask("INCR a");
   const int fd = connect();

@@ -113,8 +113,8 @@ TEST(Tls, WhatArrivesWithTheEndOfTheStreamIsNotLost) {
   client.stream.end(client.fd);
   ASSERT_TRUE(server.receive());
   EXPECT_EQ(server.received, "last words");
-  // The client has announced that it will send no more data, but the socket is still open. The
-  // server must be woken once more, so that it notices the end of the data.
+  // The client has ended its TLS stream, but has not closed the socket. The socket must stay
+  // readable, so that the server reads once more and notices the end of the stream.
   pollfd readable{.fd = server.fd, .events = POLLIN, .revents = 0};
   EXPECT_EQ(poll(&readable, 1, 0), 1);
   EXPECT_FALSE(server.receive());
@@ -184,8 +184,8 @@ TEST(Tls, HandshakesWaitWhenTheyHaveTakenTheirTime) {
   EXPECT_TRUE(server.receive());
   EXPECT_FALSE(server.stream.has_tls());
   pollfd readable{.fd = server.fd, .events = POLLIN, .revents = 0};
-  // The node has used up its time for handshakes in this iteration. But the socket stays readable,
-  // so the event loop will continue the handshake in a later iteration.
+  // The server has postponed the handshake, because it has used up its time for handshakes. The
+  // socket must stay readable, so that the event loop comes back to it later.
   EXPECT_EQ(poll(&readable, 1, 0), 1);
   complete_handshake(client, server);
   EXPECT_FALSE(client.stream.is_shaking_hands()) << client.error << server.error;
@@ -199,8 +199,8 @@ TEST(Tls, OtherNodesDoNotWaitForTheHandshakesOfStrangers) {
   server.credentials.spend_handshake_time(kStranger, std::chrono::seconds(1));
   EXPECT_TRUE(server.receive());
   EXPECT_TRUE(server.stream.has_tls());
-  // Other nodes are not exempt from the limit: if their own handshakes have used up too much time,
-  // they must wait, too.
+  // Nodes have their own time limit for handshakes. Once they have used it up, they must wait just
+  // like strangers.
   server.credentials.spend_handshake_time(kOtherNode, std::chrono::seconds(1));
   EXPECT_FALSE(server.credentials.has_handshake_time(kOtherNode));
 }

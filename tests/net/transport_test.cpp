@@ -42,8 +42,8 @@ struct TlsSettings {
   bool allows_plain = false;
 };
 
-// The part of a test node that belongs to one group. The id of the node is also the id of its data
-// directory.
+// The state that a test node keeps for one of its Raft groups. For simplicity, the data directory
+// has the same id as the node.
 class TestGroup final : private TransportOwner {
  public:
   TestGroup(const std::string& name, uint64_t id, uint64_t node_count) {
@@ -94,8 +94,8 @@ class TestGroup final : private TransportOwner {
   TransportConfig config_;
 };
 
-// A node that consists only of its port and the transports of its groups. Tests connect two such
-// nodes.
+// A node with only its networking code: a listening port, and one Transport for each of its groups.
+// Tests connect such nodes to each other.
 class TestNode final {
  public:
   // `node_count` is the number of nodes in each group.
@@ -146,8 +146,8 @@ class TestNode final {
   std::string last_event_;
 };
 
-// A client or node that connects to node 1, sends messages, and stores the answers for the test. If
-// `claimed_node` is above 3, it introduces itself as a node that was added to the group later.
+// Connects to node 1, sends messages, and stores the answers for the test. It poses as the node
+// `claimed_node`, or as a client if this is 0. Nodes above 3 say that they joined the group later.
 class Visitor final : private ConnectionOwner {
  public:
   Visitor(Loop& loop, const std::string& certificate, uint64_t claimed_node)
@@ -177,8 +177,8 @@ class Visitor final : private ConnectionOwner {
     for (const Member& member : members) *progress.add_members() = to_message(member);
   }
 
-  // Adds a further handshake, for `group`, to the messages that this visitor will send. A node that
-  // hosts several groups sends one handshake for each of them.
+  // Makes this visitor send an additional handshake for `group`, as a node with several groups
+  // would do.
   net::Hello& add_hello(const std::string& group) {
     messages_[0].set_group_id(name_id("counter"));
     messages_[1].set_group_id(name_id("counter"));
@@ -265,8 +265,9 @@ class TransportTest : public testing::Test {
     visitor.add_message().mutable_status_request();
     run({&node}, [&] { return !visitor.answers.empty() && visitor.answers.back().has_status(); });
   }
-  // Connects a visitor to node 1, which uses TLS. If the node refuses the visitor, returns the
-  // reason from the node's log, because the visitor is not told the reason. Otherwise returns "".
+  // Connects to node 1 with `certificate`, and claims to be the node `claimed_node`. Returns "" if
+  // node 1 accepts the connection, and otherwise the reason. The reason is taken from node 1's log,
+  // because a node does not tell it to the other side.
   std::string refusal(const std::string& certificate, uint64_t claimed_node) {
     TestNode node(loop_, 1, {"good/node1"});
     Visitor visitor(loop_, certificate, claimed_node);
@@ -285,9 +286,9 @@ TEST_F(TransportTest, NodesWithCertificatesReachEachOther) {
   TestNode two(loop_, 2, {"good/node2"});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   EXPECT_FALSE(one.peer().without_tls() || two.peer().without_tls());
-  // A node limits the time that it spends on TLS handshakes. Let a stranger use up this time. Node
-  // 1 must still accept handshakes from 127.0.0.1, which it now knows as the address of node 2.
-  // Otherwise, strangers could keep node 2 from reconnecting.
+  // A node limits the time that it spends on TLS handshakes. Even after a stranger has used up this
+  // time, node 1 must accept handshakes from node 2's address, 127.0.0.1. Otherwise, strangers
+  // could keep node 2 from reconnecting.
   const Origin stranger(1);
   one.credentials().spend_handshake_time(stranger, std::chrono::seconds(1));
   EXPECT_FALSE(one.credentials().has_handshake_time(stranger));
@@ -316,9 +317,9 @@ TEST_F(TransportTest, AFalseReportDoesNotSeparateHonestNodes) {
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
 }
 
-// Node 1 must accept the new member, node 4, although its own log does not contain this member yet.
-// It learns about node 4 from node 2. Node 3 lies: it reports a wrong data directory for node 4,
-// and many members that do not exist. These lies must not keep node 4 out.
+// Node 4 is a new member, but node 1's log does not say so yet. Node 2 tells node 1 the truth about
+// node 4. Node 3 lies: it reports a wrong data directory for node 4, and invents many other
+// members. Node 1 must still let node 4 connect.
 TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
   const std::vector<Member> real = {{.id = NodeId(4), .directory_id = 4, .address = address_of(4)}};
   std::vector<Member> invented;
@@ -337,17 +338,17 @@ TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
     Visitor newcomer(loop_, "", 4);
     run({&one}, [&] { return !newcomer.answers.empty(); });
     EXPECT_EQ(newcomer.answers[0].hello_reply().refusal(), net::REFUSAL_NONE);
-    // Node 1 lets node 4 connect, because other nodes have reported it as a member. But node 1 must
-    // not list node 4 in its status until its own log says that node 4 is a member.
+    // Node 1 knows about node 4 only from its peers. That is enough to let node 4 connect, but node
+    // 1's status must list only the members that its own log names.
     net::Status status;
     one.transport().add_status(status);
     EXPECT_EQ(status.peers_size(), 2);
   }
 }
 
-// Node 2 has moved while node 1 was down. Node 1 must connect to the new address, which it learns
-// only from node 3: neither its log nor its option --peers contains it. Node 1 can trust this
-// report, because the node at the new address must prove with its certificate that it is node 2.
+// Node 2 has moved to a new address while node 1 was down. Node 1 hears the new address only from
+// node 3, and must use it. This is safe even if node 3 lies, because node 2 has to identify itself
+// with its certificate.
 TEST_F(TransportTest, ANodeThatHasMovedIsFoundAtItsNewAddress) {
   TestNode one(loop_, 1, {"good/node1"}, kWireVersion, 1);
   const std::vector<Member> old = {{.id = NodeId(1), .address = address_of(1)},
@@ -361,9 +362,9 @@ TEST_F(TransportTest, ANodeThatHasMovedIsFoundAtItsNewAddress) {
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
 }
 
-// An administrator has told the group a wrong address of node 2. Node 1 must then still find node 2
-// at the address in its option --peers. Otherwise, a group without a majority could not correct the
-// mistake.
+// An administrator has stored a wrong address for node 2 in the group's list of members. Node 1
+// must fall back on the address in its option --peers. Otherwise, the group could lose its
+// majority, and nobody could correct the mistake.
 TEST_F(TransportTest, AWrongAddressDoesNotSeparateNodes) {
   TestNode one(loop_, 1, {});
   TestNode two(loop_, 2, {});
@@ -388,8 +389,9 @@ TEST_F(TransportTest, APeerCannotInventABatchNumber) {
   }
 }
 
-// Node 1 tells node 2 that its log has reached batch 70. Then it restarts with an older copy of its
-// data directory. Node 2 must remind it of batch 70, so that node 1 can notice the loss.
+// Node 1 tells node 2 that it has written 70 batches to its log. Then it restarts with an older
+// copy of its data directory. Node 2 must send the number 70 back, so that node 1 notices that it
+// has lost data.
 TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   TestNode one(loop_, 1, {});
   TestNode two(loop_, 2, {});
@@ -487,8 +489,8 @@ TEST_F(TransportTest, ABadCertificateDoesNotSeparateNodesWhileTheyMoveToTls) {
 TEST_F(TransportTest, ACertificateProvesWhoConnects) {
   EXPECT_EQ(refusal("good/node2", 2), "");
   EXPECT_EQ(refusal("good/client", 0), "");
-  // The visitor has a node's certificate, but does not claim to be a node. This is allowed: an
-  // administrator can use the certificate on that node's computer.
+  // A client may connect with a node's certificate. This allows an administrator on a node's
+  // computer to use the certificate that is already there.
   EXPECT_EQ(refusal("good/node2", 0), "");
   EXPECT_THAT(refusal("good/client", 2),
               HasSubstr("the certificate is for tally://tally/client/count, not for "
@@ -524,8 +526,8 @@ TEST_F(TransportTest, GroupsShareConnectionsAndGetOnlyTheirOwnMessages) {
   EXPECT_EQ(one.group(0).received_count, 0u);
 }
 
-// Node 2 hosts the groups "a" and "b", but node 1 hosts only one of them and refuses the other. The
-// nodes must still connect in their common group, whichever group's handshake arrives first.
+// Node 2 hosts the groups "a" and "b", but node 1 hosts only one of them. Node 1 refuses the
+// connection for the other group. The nodes must still connect for the group that they share.
 TEST_F(TransportTest, ARefusedGroupDoesNotKeepTheOthersOut) {
   const std::vector<std::string> names = {"a", "b"};
   for (const size_t common : {size_t{0}, size_t{1}}) {

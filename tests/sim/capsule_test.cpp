@@ -1,6 +1,6 @@
-// Tests capsules, the files that describe failing runs. A capsule must still show whether its run
-// fails after unrelated code was changed. If the text of a capsule contains an error, the message
-// must name its position.
+// Tests capsules, the files in which tallysim saves a failing run so that it can be replayed. A
+// capsule must remain usable after unrelated code has changed. If its text is invalid, the error
+// message must say where.
 #include "sim/replay/capsule.h"
 
 #include <gtest/gtest.h>
@@ -122,8 +122,8 @@ TEST(Capsule, HasDivergedWhenTheRunWasAnotherOneBeforeTheFirstFault) {
   EXPECT_EQ(replay(capsule, run_of(capsule)), ReplayOutcome::kDiverged);
 }
 
-// Returns a copy of `capsule` in which all digests from event number `event` on are wrong. A replay
-// then seems to differ from the recorded run, beginning at exactly this event.
+// Returns a copy of `capsule` with wrong hashes for event number `event` and all later events. A
+// replay will then seem to differ from the recorded run at exactly this event.
 Capsule parted_at(Capsule capsule, uint64_t event) {
   for (uint64_t i = event - 1; i < static_cast<uint64_t>(capsule.events()); ++i) {
     std::string& line = *capsule.mutable_marks(static_cast<int>(i / 64));
@@ -159,9 +159,9 @@ TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
   EXPECT_EQ(replay(parted_at(whole, first_fault - 1), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault + 1), result), ReplayOutcome::kGone);
-  // Imitate an old capsule, which records a hash only for every 64th event. With so few hashes, the
-  // replay cannot tell whether the two runs began to differ just before or just after the first
-  // fault. So it must report kDiverged, and must not claim that the failure is gone.
+  // Imitate an old capsule, which has a hash only for every 64th event. The replay then cannot tell
+  // whether it still matched the recorded run when the first fault began. So it must report
+  // kDiverged, and must not claim that the failure is gone.
   Capsule old = parted_at(whole, first_fault + 1);
   old.clear_marks();
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);

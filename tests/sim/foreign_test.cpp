@@ -86,22 +86,24 @@ class ForeignSystem : public testing::Test {
  protected:
   ~ForeignSystem() override { set_system(nullptr); }
 
-  // Fills `spec_` with a run of the scenario `text`. Returns an error message or an empty string.
+  // Sets up `spec_` to run the scenario `text` with fake nodes that behave as `act` says. Returns
+  // an error message, or "" on success.
   std::string prepare(const Puppet::Act& act, const std::string& text) {
     set_system([act] { return std::make_unique<Puppets>(act); });
     Scenario scenario;
     EXPECT_EQ(parse_scenario(text, "test", scenario), "");
     return make_run_spec(scenario, 1, {"duration_ms=2000"}, spec_);
   }
-  // Returns the rule that the run has broken, or the verdict if it has broken none.
+  // Runs the scenario `text`. If the run violates a rule, returns this rule. Otherwise returns the
+  // verdict, such as "ok".
   std::string verdict(const Puppet::Act& act, const std::string& text = "") {
     EXPECT_EQ(prepare(act, text), "");
     result_ = run(spec_);
     return result_.violation ? result_.violation->clause : to_string(result_.verdict);
   }
-  // Tests how the simulator judges a misbehaving node. At first, all nodes report n1 as the leader
-  // of term 2. After 500 ms, the function `mistake` changes what n3 reports. Returns the rule that
-  // the run has broken, or its verdict if it has broken none.
+  // Runs a cluster in which n3 misbehaves. All nodes report n1 as the leader of term 2, but after
+  // 500 ms, the function `mistake` changes what n3 reports. Returns the violated rule or the
+  // verdict, like verdict().
   std::string verdict_of_mistake(const Puppet::Act& mistake) {
     return verdict([=](Puppet& node) {
       node.follow(1, 2);
@@ -169,8 +171,8 @@ TEST_F(ForeignSystem, ASystemCanBringItsOwnRules) {
 }
 
 TEST_F(ForeignSystem, ClientsRepeatAnIncrementOnlyIfItWasNotApplied) {
-  // The nodes execute every request. But for a period of 100 ms, they report the result `claim`,
-  // such as "not applied", instead of success.
+  // The nodes execute every request. But for 100 ms, they answer with `claim`, for example "not
+  // applied", instead of reporting success.
   const auto claims = [](SystemAnswer::Result claim) {
     return [claim](Puppet& node) {
       node.result = node.act_count == 5 ? claim : SystemAnswer::Result::kDone;
@@ -193,9 +195,9 @@ TEST_F(ForeignSystem, NodesMustServeWhenTheFaultsAreOver) {
   EXPECT_EQ(verdict(is_unsure_until(10'000)), "the healed nodes do not serve");
 }
 
-// After the faults have ended, the nodes must serve clients again within a deadline. If the leader
-// is still committing a backlog of requests, the simulator extends the deadline, but only once.
-// Without the extension, the seed 273007720 raised a false alarm.
+// Once the faults have ended, the nodes must serve clients again within a deadline. If the leader
+// is still working through a backlog of requests, the simulator must extend the deadline, but only
+// once. (The seed 273007720 showed the need for this.)
 TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
   const auto is_busy_until = [](int end) {
     return [end](Puppet& node) {
@@ -208,15 +210,15 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
       status.last_index = status.durable_index = status.commit_index + (is_busy ? 1 : 0);
     };
   };
-  // The first deadline is 10 s into the run. Nodes that are busy until 13 s meet the extended
-  // deadline. Nodes that are busy until 25 s would need a second extension, so they fail.
+  // The deadline is 10 s after the start of the run. One extension is enough for nodes that are
+  // busy until 13 s, but not for nodes that are busy until 25 s.
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
   EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
 }
 
-// The simulator reports a cluster that stops making progress. A new leader may commit nothing for a
-// long time, because its followers must first store the entries that it already had. This must
-// count as progress. Storing more and more new entries without committing them must not.
+// The simulator reports a cluster that makes no progress. Here, nothing is committed for a long
+// time. This is fine if the followers are catching up with the old entries of a new leader. It is a
+// violation if the nodes only keep storing new entries.
 TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   const auto leader_begins_with = [](uint64_t old_count) {
     return [old_count](Puppet& node) {

@@ -29,8 +29,8 @@ class LogWitnessTest : public ::testing::Test {
     if (get) operation.set_get(true);
     return operation;
   }
-  // Tells the workload that `command` was committed for the operation `id`. `key` is the
-  // idempotency key: of several entries with the same key, only the first is executed.
+  // Tells the workload that a log entry with `command` was committed for the operation `id`. If
+  // several entries have the same idempotency key `key`, only the first is executed.
   void commit(const OperationId& id, const std::string& command, uint64_t key) {
     const std::string bytes = workload_.request(id, operation(command));
     workload_.on_commit({++last_index_, Term(1), LogTime(1), EntryType::kCommand,
@@ -137,8 +137,8 @@ TEST_P(OtherStateMachines, WorkInSimulatedClusters) {
   EXPECT_GT(refused, 100u);
 }
 
-// With this seed, seven nodes used to write all their records after every entry, one record at a
-// time. The run was healthy, but it needed more than two million events.
+// This seed takes a snapshot after nearly every log entry, and writes it in tiny pieces. The run
+// once exceeded the limit of two million events, although nothing was wrong with the cluster.
 TEST(OtherStateMachine, FrequentSnapshotsDoNotUseUpTheEventBudget) {
   constexpr uint64_t kSeed = 92011464;
   ASSERT_EQ(draw_params(kSeed).raft().snapshot_piece_bytes(), 1);

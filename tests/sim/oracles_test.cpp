@@ -148,8 +148,8 @@ class Actor {
     EXPECT_EQ(raft().hard_state().voted_for, kForgottenVote);
     return *this;
   }
-  // Replaces this node by a new one, which has the same id and an empty disk. The new node reads in
-  // the log that the group has added it as a voter.
+  // Replaces this node by a new node with the same id and an empty disk. Then sends it a log entry
+  // that makes it a voter.
   Actor& is_replaced() {
     host_->crash();
     Fault loss;
@@ -196,8 +196,8 @@ class Actor {
   const Params params_;
   EventQueue queue_;
   SimNetwork network_;
-  // These oracles exist only because the constructor of TallyHost needs them. The oracles under
-  // test are OraclesTest::judge_.
+  // A dummy that the constructor of TallyHost requires. The tests check another instance,
+  // OraclesTest::judge_.
   TallyOracles its_own_{calm_params()};
   const std::unique_ptr<Workload> workload_ = make_workload(1, params_);
   const HostEnv env_{1, params_, queue_, network_, *workload_};
@@ -206,8 +206,7 @@ class Actor {
 
 class OraclesTest : public ::testing::Test {
  protected:
-  // Tells the oracles, which check the rules of Raft, that a node has written data to its disk:
-  // first its term and vote, and then some entries.
+  // Tells the oracles that `node` has written this term, this vote and these entries to its disk.
   void media(uint32_t node, HardState hard_state, const std::vector<Entry>& entries = {}) {
     std::string bytes;
     append_hard_state_record(hard_state, bytes);
@@ -220,7 +219,7 @@ class OraclesTest : public ::testing::Test {
   }
   void step(const Actor& actor) { judge_.after_step(actor.host()); }
   void start(const Actor& actor) { judge_.on_start(actor.host()); }
-  // Tells the oracles, which check the rules of Raft, that this message has arrived at the node.
+  // Tells the oracles that `message` has arrived at the node. The node itself does not receive it.
   void shows(const Actor& actor, uint64_t from, Message message) {
     judge_.on_receive(actor.host(), {endpoint_of(NodeId(from)), endpoint_of(actor.host().id()),
                                      std::move(message)});
@@ -276,7 +275,7 @@ AppendReply acknowledgement(uint64_t term, uint64_t match) {
   return reply;
 }
 
-// ---- reads: at most one leader answers reads by its lease
+// ---- reads: an old leader must not answer reads after a newer leader has committed an entry
 
 TEST_F(OraclesTest, ALeaseThatIsUsedAfterANewerLeaderHasCommitted) {
   Actor leader(1, /*lease_ms=*/200);
@@ -398,7 +397,8 @@ TEST_F(OraclesTest, AVoteFromBeforeTheDiskWasLostStillCountsForTheOldNode) {
   expect_silent();
 }
 
-// Node 3 is a spare: it does not belong to the group at the beginning.
+// The oracles must report a node that begins an election although it is not a member. Here, node 3
+// is a spare node, which has not joined the group yet.
 TEST_F(OraclesTest, ANodeWithoutAVoteBeginsAnElection) {
   Params params = calm_params();
   params.set_spares(1);
@@ -416,9 +416,9 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   expect_silent();
 }
 
-// A node that replaces a lost node does not inherit its right to vote, even if it has the same id.
-// Here, a new node 3 believes that the group has made it a voter, and begins an election. The test
-// hides this change from the oracles, so they must report a violation.
+// A new node does not inherit the vote of a lost node, even if it has the same id. Here, a new node
+// 3 begins an election. The oracles have not seen the group make it a voter, so they must report a
+// violation.
 TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
   step(Actor(3).is_replaced().times_out());
   expect_fires("members", "a node without a vote begins an election");
@@ -473,9 +473,8 @@ TEST_F(OraclesTest, ALeaderReplacesAnEntry) {
   step(first.leads(3));
   step(first.appends_one());
   expect_silent();
-  // Fake a leader that replaces an entry of its own log. The oracles identify nodes only by their
-  // numbers, so they mistake this second Actor(1) for `first`. It leads the same term, but writes
-  // entry 1 again.
+  // Fake a leader that overwrites its own log. This is a second node with the number 1, so the
+  // oracles take it for `first`. It becomes the leader of the same term, and writes entry 1 again.
   step(Actor(1).leads(3));
   expect_fires("leader append-only", "a leader replaced an entry of its log");
 }
@@ -506,9 +505,8 @@ TEST_F(OraclesTest, TheSameEntryCommittedByAllIsFine) {
 }
 
 TEST_F(OraclesTest, CommittedBeyondTheLog) {
-  // Fake a node that commits an entry which it does not have. The node receives the entry in one
-  // step, and commits it in the next. The test shows only the second step to the oracles, so they
-  // believe that the node's log is still empty.
+  // Fake a node that commits an entry which it does not have. The node does receive the entry
+  // first, but the test hides that step from the oracles.
   quorum_media(1, {entry(1, 1)});
   step(Actor(1).takes(2, 1, {entry(1, 1)}).hears(2, 1, 1, 1, 1));
   expect_fires("state machine safety", "committed beyond the log");
@@ -576,10 +574,9 @@ TEST_F(OraclesTest, AnAcknowledgementOfWhatTheMediaHaveOfAnotherTerm) {
   expect_fires("durability", "an acknowledged entry is not durable");
 }
 
-// A follower may handle two append requests in one step. The first request comes from the leader of
-// term 1, and the follower acknowledges its entries. The second request comes from the leader of
-// term 2, and replaces these entries. The acknowledgement was correct when the follower created it.
-// So the oracles must not report a violation, although the acknowledged entries are gone.
+// A follower acknowledges entries from the leader of term 1. In the same step, the leader of term 2
+// replaces these entries. So the entries are already gone when the acknowledgement is sent. The
+// oracles must accept this, because the acknowledgement was true when the follower created it.
 TEST_F(OraclesTest, AnAcknowledgementOfAnEarlierTermIsJudgedByTheLogBeforeTheStep) {
   Actor follower(1);
   media(1, {Term(1), kNoNode}, {entry(1, 1), entry(2, 1)});
@@ -591,8 +588,7 @@ TEST_F(OraclesTest, AnAcknowledgementOfAnEarlierTermIsJudgedByTheLogBeforeTheSte
   expect_silent();
   step(follower);
   media(1, {Term(2), kNoNode});
-  // This message acknowledges an entry of term 2. But the disk still contains the old entry at this
-  // index, so the acknowledgement is false.
+  // The follower acknowledges the new entry 2, although its disk still contains the old entry 2.
   send(follower, 3, acknowledgement(2, 2));
   expect_fires("durability", "an acknowledged entry is not durable");
 }
@@ -698,8 +694,8 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
 }
 
 // A node loses its disk, is repaired, and crashes right afterwards. After the restart, it still
-// does not know for whom it voted. This is safe, because it does not vote again in this term. The
-// oracles once reported it as a violation by mistake.
+// does not know for whom it voted in this term. That is safe as long as it does not vote again in
+// the term, so the oracles must not report a violation.
 TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);
@@ -789,9 +785,9 @@ TEST_F(OraclesTest, AVoteAgainstALeaderThatWasHeardLately) {
   Actor follower(1);
   hears(follower, 2, 1);
   expect_silent();
-  // Fake a follower that votes for node 3 although it has just heard from its leader. A correct
-  // node would refuse, so the test uses a second Actor(1), which has never heard from the leader.
-  // The oracles identify nodes only by their numbers, so they mistake it for `follower`.
+  // Fake a follower that votes for node 3 just after it has heard from its leader. A correct node
+  // would refuse. So the vote comes from a second node with the number 1, which the oracles take
+  // for `follower`.
   step(Actor(1).votes_for(3, 2));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -800,10 +796,9 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   Actor follower(1);
   hears(follower.waits(150), 2, 1);
   expect_silent();
-  // The oracles must object if `follower` grants a pre-vote right after it has heard from its
-  // leader. But `follower` is a correct node and would refuse. So a second node with the same
-  // number grants the pre-vote, after 201 ms without a leader. The oracles cannot tell the two
-  // nodes apart.
+  // Fake a follower that grants a pre-vote just after it has heard from its leader. A correct node
+  // would refuse. So use a second node with the number 1, which has not heard from the leader for
+  // 201 ms. The oracles take it for `follower`.
   VoteRequest request;
   request.term = Term(2);
   request.pre_vote = true;
@@ -811,9 +806,8 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
 
-// A node that has recently heard from its leader must ignore vote requests from other nodes, even
-// if they have a newer term. Here, the node votes for node 3 after such a request, and the oracles
-// must report a violation.
+// A node that has just heard from its leader must ignore a vote request, even one with a newer
+// term. Here, the node grants the vote, so the oracles must report a violation.
 TEST_F(OraclesTest, AVoteRequestDoesNotExcuseTheVote) {
   Actor follower(1);
   hears(follower, 2, 1);
@@ -824,10 +818,9 @@ TEST_F(OraclesTest, AVoteRequestDoesNotExcuseTheVote) {
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
 
-// A follower that has just heard from its leader must normally refuse a pre-vote. But here the
-// leader, node 2, has since asked for votes in a newer term, which shows that it no longer leads.
-// So the follower may grant node 3 a pre-vote. The oracles must accept this even if the follower
-// handles both requests in one step, as it would after a pause.
+// A follower that has just heard from its leader must normally refuse a pre-vote. But here, the
+// leader itself asks for votes in a newer term, which shows that it no longer leads. So the
+// follower may grant node 3 a pre-vote, even in the same step, and the oracles must accept this.
 TEST_F(OraclesTest, APreVoteIsFineAfterTheLeaderItselfHasAskedForVotes) {
   Actor follower(1);
   hears(follower.waits(150), 2, 1);
@@ -861,9 +854,9 @@ TEST_F(OraclesTest, AVoteAfterALongSilenceIsFine) {
   EXPECT_EQ(follower.raft().hard_state().voted_for, NodeId(3));
 }
 
-// A follower that is told that its leader's process has ended may vote for another node at once.
-// But if the leader then sends another message, the hint was wrong, and such a vote is a violation
-// again.
+// A follower may vote for another node as soon as it is told that its leader's process has ended.
+// But if it then hears from the leader again, the leader is evidently alive, and such a vote is a
+// violation.
 TEST_F(OraclesTest, AVoteAfterAHintIsFineUntilTheLeaderIsHeardAgain) {
   Actor follower(1);
   hears(follower, 2, 1);
@@ -915,8 +908,8 @@ TEST_F(OraclesTest, AnElectionForATransferThatNobodyAskedFor) {
 TEST_F(OraclesTest, ALeaderThatStepsDownForNoReason) {
   step(Actor(1).leads(3));
   expect_silent();
-  // Make it look as if the leader had become a candidate for no reason. This Actor is a new node,
-  // but it has the same number, so the oracles take it for the leader above.
+  // Fake a leader that becomes a candidate for no reason. This is a second node with the number 1,
+  // so the oracles take it for the leader above.
   step(Actor(1).campaigns(3));
   expect_fires("leadership", "a leader steps down although a quorum answers it");
 }
@@ -932,9 +925,9 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
   step(Actor(1).leads(3));
   expect_silent();
-  // A real leader would step down after a second without answers, so fake one that does not. Create
-  // a second node 1, which waits for a second and only then becomes the leader. The oracles cannot
-  // tell the two apart, and believe that node 1 has led all the time.
+  // Fake a leader that fails to step down after a second without answers. This is a second node
+  // with the number 1, which waits for a second and then becomes the leader. The oracles take it
+  // for the leader above, and believe that it has led all the time.
   step(Actor(1).waits(1000).leads(3).idles());
   expect_fires("leadership", "a leader leads on although no quorum answers it");
 }

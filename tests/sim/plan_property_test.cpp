@@ -1,10 +1,9 @@
-// Tests random runs of the simulator. For any plan of faults and any parameters, no oracle may
-// report a violation, and a repeated run must give the same result.
+// Tests the simulator with random faults, parameters and client operations. No run may end in a
+// violation, and repeating a run must give the same result.
 //
-// rapidcheck chooses the parameters, the faults, the network noise and the clients' operations at
-// random. If a case fails, rapidcheck searches for a smaller case that also fails. The test prints
-// this case as a scenario, writes it to a file, and prints the command that runs it. The
-// environment variable RC_PARAMS sets rapidcheck's seed and the number of cases.
+// The library rapidcheck generates the runs. If one fails, rapidcheck reduces it to a smaller one.
+// The test saves this run as a scenario file, and prints the command that repeats it. To set the
+// seed or the number of runs, use the environment variable RC_PARAMS.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 #include <unistd.h>
@@ -31,9 +30,8 @@ namespace {
 
 constexpr int64_t kDurationMs = 3000;
 
-// Returns a random number from `low` to `end` - 1. Without resize(), rapidcheck would prefer small
-// numbers in its first test cases. A test that chooses a kind of fault in this way would then
-// hardly ever get the last kinds.
+// Returns a random number from `low` to `end` - 1. resize() makes rapidcheck use the whole range
+// from the start. By default, it begins with small numbers, so large ones would rarely be tested.
 template <class Number>
 Number within(Number low, Number end) {
   return *rc::gen::resize(rc::kNominalSize, rc::gen::inRange<Number>(low, end));
@@ -159,11 +157,11 @@ rc::Gen<Fault> fault_of(const Params& params) {
   });
 }
 
-// Returns random parameters for a run. Each section, such as `clock`, either gets random values or
-// keeps its defaults. This lets rapidcheck simplify a failing case one section at a time.
+// Returns random parameters for a run. Each section, such as `clock`, is either random or left at
+// its defaults, so that rapidcheck can simplify a failing case section by section.
 //
-// The random delays in `network`, `disk` and `workload` are chosen to suit the random election
-// timeout in `raft`, so these three sections are used only together with `raft`.
+// `network`, `disk` and `workload` are random only if `raft` is, because their delays must suit its
+// election timeout.
 Params any_params() {
   Params params;
   params.set_nodes(*rc::gen::element<int64_t>(2, 3, 4, 5));
@@ -242,9 +240,9 @@ rc::Gen<Scenario> any_scenario() {
   });
 }
 
-// Writes a failing case to a file, so that a developer can run it. Each smaller failing case
-// overwrites the file, so in the end it contains the smallest case. Each process uses its own file.
-// Returns the command that runs the case.
+// Saves a failing scenario in a file, and returns the command with which a developer can run it.
+// Each call in this process overwrites the same file, so the file ends up with the smallest
+// scenario that rapidcheck has found.
 std::string keep(const Scenario& scenario) {
   const std::string path =
       ::testing::TempDir() + "tally-random-plan-" + std::to_string(getpid()) + ".txtpb";
@@ -293,8 +291,8 @@ TEST(RandomPlan, IsShownAsTheTextOfAScenario) {
   EXPECT_EQ(rc::toString(scenario), "\nfault { kind: RING }\n");
 }
 
-// A field that never occurs in a random plan would not be tested. So each field that a plan can
-// have must occur in at least one of many random plans.
+// Checks that the randomly generated plans of faults use every field that a plan can have. A field
+// that they never use would go untested.
 TEST(RandomPlan, SaysAllThatAPlanCanSay) {
   std::set<std::string> said;
   const auto add = [&said](const google::protobuf::Message& message) {

@@ -107,15 +107,14 @@ std::string test_name(const ::testing::TestParamInfo<std::string>& file) {
 
 INSTANTIATE_TEST_SUITE_P(Files, ScenarioFile, ValuesIn(scenario_names()), test_name);
 
-// Each scenario must be useful in at least one of three ways:
-// - It finds a planted bug. `./dev bugs --stories` tests this.
-// - It is the only scenario in which a node reports a certain kind of event.
-// - It shows what happens if something on which Tally relies is not true.
+// Each scenario file must be useful in at least one of three ways:
+// - It finds a bug that we insert on purpose. `./dev bugs --stories` checks this.
+// - It causes a kind of event that no other scenario causes.
+// - It shows what goes wrong if one of Tally's assumptions does not hold.
 TEST(Scenarios, EachEarnsItsPlace) {
   if (kSanitized) GTEST_SKIP() << "runs what ScenarioFile runs; release sees what it is about";
   std::vector<std::vector<uint64_t>> notes;
-  // For each kind of note (trace event of a node): the number of scenarios in which a node reports
-  // it.
+  // For each kind of event that a node can report: the number of scenarios in which it occurs.
   std::vector<uint64_t> lit(kNoteCount, 0);
   for (const std::string& name : scenario_names()) {
     const Scenario scenario = load(name);
@@ -138,9 +137,9 @@ TEST(Scenarios, EachEarnsItsPlace) {
   }
 }
 
-// This scenario must make the nodes refuse increments for two different reasons: an increment
-// violates its bounds, or it would overflow 64 bits. The test looks for both in the answers that
-// the clients got, because the events that the nodes report do not give the reason.
+// This scenario must make the nodes refuse one increment because of its bounds, and another because
+// it would overflow 64 bits. The test looks at the clients' history, because only the answers say
+// why an increment was refused.
 TEST(Scenarios, IncrementsAreRefusedByBoundsAndBy64Bits) {
   const Scenario scenario = load("refused-by-bounds-and-64-bits");
   const RunResult result = run_as_told(scenario, static_cast<uint64_t>(scenario.seed()));
@@ -154,8 +153,8 @@ TEST(Scenarios, IncrementsAreRefusedByBoundsAndBy64Bits) {
   }
 }
 
-// If a scenario expects a violation, the verdict is "ok" when the violation has happened. The
-// result must nevertheless describe the violation, because the scenario was written to show it.
+// Some scenarios are written to demonstrate a violation. When it occurs as expected, the verdict is
+// "ok", but the result must still describe the violation.
 TEST(Scenarios, AnExpectedViolationIsDescribed) {
   const Scenario scenario = load("lease-with-wrong-clocks");
   const RunResult result = run_as_told(scenario, static_cast<uint64_t>(scenario.seed()));
@@ -164,9 +163,8 @@ TEST(Scenarios, AnExpectedViolationIsDescribed) {
   EXPECT_GE(result.committed_count, 60u) << "the faults begin after 60 committed entries";
 }
 
-// With a lease, a leader answers reads without asking its followers. If the clocks are wrong,
-// clients can then get old answers. This test checks that the same clocks do no harm without
-// leases.
+// A leader with a lease answers reads without asking its followers, so wrong clocks can make it
+// return old values. With leases switched off, the same wrong clocks must do no harm.
 TEST(Scenarios, WithoutLeasesWrongClocksDoNoHarm) {
   Scenario scenario = load("lease-with-wrong-clocks");
   scenario.mutable_params()->mutable_raft()->set_lease_ms(0);
@@ -385,8 +383,8 @@ TEST(ScenarioText, ValuesAtTheEdgeOfTheirRangeFit) {
   EXPECT_EQ(spec_error(std::string("fault { kind: CRASH target { node: 3 } ") + kAt + " }"), "");
   EXPECT_EQ(spec_error("healed: 3 healed: 2"), "");
   EXPECT_EQ(spec_error("operation { client: 0 counter: 'a' add: 1 lower: 2 upper: 2 }"), "");
-  // Normally, a partition must leave some nodes out. It may name all nodes if it also cuts them off
-  // from the clients, or if the cluster has only one node.
+  // A partition that has all nodes on the same side is normally an error. It is allowed if it
+  // separates the nodes from the clients, or if the cluster has only one node.
   EXPECT_EQ(spec_error("fault { kind: PARTITION target { node: 1 } target { node: 2 } "
                        "target { node: 3 } clients: true trigger { at_ms: 5 } }"),
             "");
@@ -395,9 +393,9 @@ TEST(ScenarioText, ValuesAtTheEdgeOfTheirRangeFit) {
             "");
 }
 
-// Every time in a plan has an upper limit. It is far beyond the end of any run, but still small
-// enough that a time in nanoseconds cannot overflow. This test checks for each field that the limit
-// is accepted, and that the next larger value is rejected.
+// Every time value in a plan of faults has an upper limit, so that it cannot overflow when it is
+// converted to nanoseconds. For each field, the limit itself must be accepted, and the next larger
+// value must be rejected.
 TEST(ScenarioText, EachTimeOfAPlanHasABound) {
   struct Timed {
     const char* before;
@@ -429,8 +427,8 @@ TEST(ScenarioText, EachTimeOfAPlanHasABound) {
           << timed.before << error_at(beyond);
     }
   }
-  // The limit for after_ms applies to each repetition of a fault. Here, the first occurrence is
-  // just within the limit, but the second one, 5 ms later, is beyond it.
+  // This fault occurs twice, 5 ms apart. after_ms is just within the limit for the first
+  // occurrence, but beyond it for the second, so the fault must be rejected.
   EXPECT_NE(spec_error("fault { kind: RING times: 2 every_ms: 5 "
                        "trigger { when { committed: 1 } after_ms: 999999996 } }")
                 .find("fault 2 needs after_ms within"),
@@ -506,8 +504,8 @@ TEST(ScenarioText, AFaultsMistakeIsToldAtItsField) {
             "f:3:44: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 }\nby_ms: 3 }"), "f:4:1: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 } times: 3 }"), "f:3:41: ");
-  // If a required field is missing, it has no position in the text. The error then gives the
-  // position of the enclosing message, here `appended` and `fault`.
+  // The error for a missing field must point to the block in which the field is missing, here
+  // `appended` and `fault`.
   EXPECT_EQ(place(start + "target { node: 1 } trigger { when { appended { } } } }"), "f:3:37: ");
   EXPECT_EQ(place(start + "target { node: 1 } }"), "f:2:1: ");
 }
@@ -517,9 +515,9 @@ std::string source_of(const std::filesystem::path& path) {
   return {std::istreambuf_iterator<char>(file), {}};
 }
 
-// A scenario can name a violation that it expects, so the parser must know the name of every rule
-// that an oracle can report as broken. This test collects these names from the calls of violate()
-// in the source code, and checks that the parser accepts each of them.
+// A scenario can say which rule it expects to be violated, so the parser must know the names of all
+// rules. This test finds the names by searching the source code for calls of violate(), and checks
+// that the parser accepts each one.
 TEST(ScenarioText, KnowsEveryClauseOfEveryOracle) {
   const std::regex literal("\"([^\"]*)\"");
   int clauses = 0;
@@ -528,9 +526,9 @@ TEST(ScenarioText, KnowsEveryClauseOfEveryOracle) {
     const std::string source = source_of(entry.path());
     const std::regex call("violate\\(\\s*\"([^\"]*)\",");
     for (std::sregex_iterator one(source.begin(), source.end(), call), end; one != end; ++one) {
-      // A call has the form violate(oracle, rule, message), and only the rule is wanted here. So
-      // cut the text off at fmt::format(), where the message begins, or at the end of the
-      // statement. All strings that remain are names of rules.
+      // Extract the rule from a call violate(oracle, rule, message). To leave out the message, stop
+      // at fmt::format() or at the end of the statement. The string literals before that point are
+      // names of rules.
       const auto rest = one->suffix().first;
       std::string arguments(rest, std::min(source.end(), rest + 300));
       arguments = arguments.substr(0, std::min(arguments.find("fmt::"), arguments.find(';')));
@@ -659,7 +657,7 @@ TEST(Expectations, AnotherViolationThanTheExpectedStands) {
   EXPECT_EQ(result.violation->oracle, "hang");
 }
 
-// ---- a run with all its random choices written out as a scenario
+// ---- writing the random parameters and faults of a run into a scenario that repeats the run
 
 TEST(SpelledOut, RepeatsTheRunWithoutDrawingIt) {
   for (uint64_t seed = 1; seed <= effort(5); ++seed) {
@@ -719,9 +717,9 @@ TEST(Recorded, OperationsAsAListGiveTheSameRunUntilTheLastHasBegun) {
     listed.record = true;
     const RunResult as_listed = run(listed);
     EXPECT_EQ(as_listed.record.SerializeAsString(), as_drawn.record.SerializeAsString()) << seed;
-    // Compare the hashes of the two runs only for the first half, because the runs may differ near
-    // the end. There, the random run schedules a few more operations that never begin. These are
-    // not recorded, so the replay does not schedule them.
+    // Compare only the first half of the two runs, because their hashes may differ near the end.
+    // The original run schedules a few last operations that never begin, and the replay does not
+    // know about them.
     ASSERT_GT(as_drawn.checkpoints.size(), 2u);
     const size_t half = as_drawn.checkpoints.size() / 2;
     EXPECT_TRUE(std::equal(as_drawn.checkpoints.begin(),

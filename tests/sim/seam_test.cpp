@@ -105,9 +105,9 @@ class PosixWorld final : public World {
   std::unique_ptr<PosixDisk> disk_;
 };
 
-// Runs the tests on the real disk (PosixDisk), set up as in the server. To save time, the event
-// loop's thread syncs small writes itself instead of passing them to a worker thread. A second
-// thread stands by, and takes over the event loop if a sync blocks for too long.
+// Runs the tests on the real disk, set up as in the server. There, the thread of the event loop
+// syncs small writes itself, which is faster than passing them to a worker thread. If such a sync
+// takes too long, a second thread takes over the event loop.
 class HeldWorld final : public World {
  public:
   HeldWorld() {
@@ -343,9 +343,9 @@ TYPED_TEST(DiskConformance, TheLogLives) {
 
 // ---- tests that use only the real disk, event loop and clock, and not the simulated ones
 
-// After a large write, PosixDisk asks the kernel to send the data to the device at once. If this
-// fails, the write must fail, too. The next sync could succeed although the data is lost, because
-// the kernel may already have dropped the data.
+// After a large write, PosixDisk asks the kernel to start sending the data to the device. If the
+// kernel reports an error, the write must fail. PosixDisk cannot leave this to the next sync, which
+// may succeed even though the data is lost.
 TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   struct Client final : DiskClient {
     void on_disk_done(DiskToken, DiskStatus status) override { last = status; }
@@ -384,9 +384,9 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   writeback_error = 0;
 }
 
-// Normally, a worker thread makes each sync. After hold_syncs(), PosixDisk leaves some syncs to the
-// thread of the event loop, which is faster. It may do so only if little data has to be synced and
-// no other disk call is in progress.
+// PosixDisk normally passes each sync to a worker thread. hold_syncs() lets the event loop's thread
+// do the sync itself, which is faster. This must happen only if there is little data to sync and no
+// other disk call is in progress.
 TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
   const TemporaryDirectory directory;
   Loop loop;

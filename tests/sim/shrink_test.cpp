@@ -1,6 +1,6 @@
-// Tests shrinking, which turns a failing run into a short scenario that still fails in the same
-// way. It must remove everything that is not needed for the failure, and replace times by round
-// numbers. The scenario must say correctly whether anything more could be removed.
+// Tests shrinking, which turns a failing run into a short scenario that fails in the same way.
+// Shrinking must remove everything that the failure does not need, and replace times by round
+// numbers. It must also report correctly whether the result is minimal.
 #include "sim/replay/shrink.h"
 
 #include <fmt/format.h>
@@ -66,9 +66,9 @@ TEST(ReduceList, OfNothingTriesNothing) {
 }
 
 RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
-  // Stands in for a failing run: returns true if the list `items` still causes the failure. The
-  // failure normally needs all items in `wanted`. To make shrinking harder, half of them are enough
-  // if the length of the list is even.
+  // A fake test run: returns true if the list `items` "causes the failure". This is the case if it
+  // contains all of `wanted`. To make shrinking harder, a list of even length needs to contain only
+  // half of `wanted`.
   const auto serves = [&](const std::vector<int>& items) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
@@ -124,8 +124,8 @@ TEST(Times, MoveEarlierTogether) {
   move_earlier(spec, 2500, 900);
   EXPECT_EQ(time_points(spec), (std::vector<int64_t>{1000, 1500, 1600, 2100, 2200}));
   EXPECT_EQ(spec.params.duration_ms(), 10000 - 900);
-  // The first fault begins at 1000 ms and ends at 1500 ms. This call moves only what happens at
-  // 1500 ms or later. So the fault still begins at 1000 ms, but ends earlier.
+  // Move everything from 1500 ms onwards 300 ms earlier. The first fault lasts from 1000 to 1500
+  // ms, so only its end moves.
   move_earlier(spec, 1500, 300);
   EXPECT_EQ(time_points(spec), (std::vector<int64_t>{1000, 1200, 1300, 1800, 1900}));
 }
@@ -160,10 +160,10 @@ SeedReport report(const std::string& verdict, const std::string& clause) {
   return report;
 }
 
-// Replaces the simulator in these tests. Reports a failure if `spec` contains all of the following:
+// A fake simulator for these tests. It reports a failure if the run `spec` has all three of these:
 // - a crash of n1,
-// - the loss of message 77, or random message loss,
-// - an increment by 42, or random operations.
+// - the loss of message 77 (random message loss also counts),
+// - an increment by 42 (random operations also count).
 SeedReport pretend(const RunSpec& spec) {
   const bool crash = std::any_of(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
     return fault.kind() == CRASH && fault.target(0).node() == 1;
@@ -230,8 +230,8 @@ TEST(Shrink, WritesAStoryThatReadsBackAsTheSameRun) {
   const std::string text = story_text(result, "things-fall-up", "seed 9");
   Scenario scenario;
   ASSERT_EQ(parse_scenario(text, "story", scenario), "") << text;
-  // Remove the scenario's expected result. It names the oracle `gravity`, which was invented for
-  // this test, so make_run_spec() would reject it.
+  // Remove the expected violation from the scenario. It names `gravity`, an oracle that exists only
+  // in this test, so make_run_spec() would reject it.
   scenario.clear_expect();
   RunSpec read;
   ASSERT_EQ(make_run_spec(scenario, static_cast<uint64_t>(scenario.seed()), {}, read), "");
@@ -247,8 +247,8 @@ TEST(Shrink, WritesAStoryThatReadsBackAsTheSameRun) {
             std::string::npos);
 }
 
-// Used instead of a real run, like pretend() above. But here the run "fails" no matter which
-// operations the clients execute: it is enough that n1 crashes and a certain message is lost.
+// A fake simulator like pretend() above, except that the clients' operations do not matter. A run
+// fails if n1 crashes and message 77 is lost.
 SeedReport pretend_without_operations(const RunSpec& spec) {
   RunSpec any = spec;
   any.operations.clear();
@@ -335,8 +335,7 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ShrinkHooks hooks;
   hooks.run = [&](const RunSpec& candidate) {
     durations_ms.push_back(candidate.params.duration_ms());
-    // Only one in twenty of the shorter runs fails, so shrinking must try several seeds to find
-    // one.
+    // A shortened run fails for only one seed in twenty, so shrink() has to try several seeds.
     const bool original = candidate.params.duration_ms() == spec.params.duration_ms();
     const bool fails = original || candidate.seed % 20 == 0;
     return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
@@ -347,8 +346,8 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_FALSE(durations_ms.empty());
   EXPECT_EQ(durations_ms.front(), spec.params.duration_ms());
   durations_ms.erase(durations_ms.begin());
-  // No shortened run may last longer than 15 election timeouts. shrink() tries both the parameters
-  // in `spec` and the default ones from calm_params(), so use the longer of the two timeouts.
+  // A shortened run may last at most 15 election timeouts. shrink() tries the default election
+  // timeout as well as the one in `spec`, so use the longer of the two.
   const int64_t calm_ms = 15 * calm_params().raft().election_timeout_ms();
   for (const int64_t duration_ms : durations_ms) {
     EXPECT_LE(duration_ms, std::max(short_ms, calm_ms));
@@ -363,8 +362,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   for (int i = 0; i < 20; ++i) add("put hosts h1 size=7");
   add("put hosts h2 size=7");
   add("delete hosts h2@21");
-  // The run fails if the number in the last request is at most the position of the command that has
-  // created h2.
+  // The fake run fails if it ends with "delete hosts h2@N", and h2 was created by request number N
+  // or a later one. So when shrink() removes earlier requests, it must lower N as well.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;
@@ -401,7 +400,8 @@ TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
 }
 
 TEST(Shrink, WarnsIfAHangHasShrunkToARunThatIsOnlyLong) {
-  // The run hangs only if it has all three faults. With fewer, it ends after 300,000 events.
+  // With all three faults, the fake run never ends. With fewer, it is merely long: it ends after
+  // 300,000 events.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const int64_t budget = spec.params.event_count_max();

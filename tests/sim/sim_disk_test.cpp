@@ -166,8 +166,8 @@ TEST_F(SimDiskTest, CrashDrawsAPrefixOfTheWritesForEachSectorAlone) {
       sectors += out[i * 512];
     }
     seen.insert(sectors);
-    // Count how many sectors of each write have survived the crash. The writes reach a sector in
-    // order, so a sector that contains '2' has received the first write, too.
+    // Count in how many sectors each write reached the disk. The second write is never applied
+    // before the first, so a sector that contains '2' counts for both.
     const auto first =
         std::count_if(sectors.begin(), sectors.end(), [](char letter) { return letter != '-'; });
     const auto second = std::count(sectors.begin(), sectors.end(), '2');
@@ -193,8 +193,8 @@ TEST_F(SimDiskTest, CountsTheNamesThatACrashTook) {
   EXPECT_EQ(lost.size(), 3u);
 }
 
-// A file has grown in several steps, but was never synced. After a crash, it may have the size
-// after any of these steps. Parts of the file that did not reach the disk contain zeros.
+// Several writes make a file grow, but none is synced. After a crash, the file may have any of the
+// sizes that it had on the way. Where a write was lost, the file contains zeros.
 TEST_F(SimDiskTest, CrashDrawsTheSize) {
   std::set<uint64_t> sizes;
   bool hole = false;
@@ -261,9 +261,8 @@ TEST_F(SimDiskTest, NothingHappensAfterACrash) {
   EXPECT_TRUE(next.done.empty());
 }
 
-// Freezes the disk right before or right after a write or a sync. If it freezes before the call,
-// the call has no effect. If it freezes after the call, the call has taken effect, but its
-// completion is never reported.
+// The disk can freeze just before or just after a write or a sync. In the first case, the call does
+// nothing. In the second case, the call is carried out, but the caller is never told.
 TEST_F(SimDiskTest, FreezesExactlyAtThePoint) {
   const auto freeze_at = [](uint64_t point) {
     DiskWorld each(3);

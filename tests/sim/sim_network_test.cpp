@@ -18,8 +18,8 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr GroupId kGroup{.cluster_id = 1, .group_id = 1};
-// The highest probability of a fault that the simulator allows, in parts per million. The tests use
-// it if nearly every message should be affected.
+// 90 %, in parts per million. This is the highest probability that the simulator allows for a
+// network fault, so tests use it to mean "almost always".
 constexpr int64_t kAlways = 900'000;
 
 struct Arrival {
@@ -383,7 +383,7 @@ TEST(SimNetworkTest, TheCodecChangesNoLatency) {
   EXPECT_EQ(plain.arrivals(), coded.arrivals());
 }
 
-// ---- random choices, which must not depend on other links or messages
+// ---- the random fate of a message must not depend on what happens to other messages
 
 void noisy(Params::Network& params) {
   params.set_loss_ppm(200'000);
@@ -415,10 +415,10 @@ TEST(SimNetworkTest, LinksDrawForThemselves) {
 }
 
 TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
-  // The network numbers the messages on a link, and computes the random delay of each message from
-  // its number. Lost messages must be numbered too, however they were lost. Here, one network loses
-  // the first ten messages because the link is cut, and the other because the connection is reset.
-  // All later messages must arrive at the same times in both networks.
+  // The random delay of a message depends on its position among the messages on its link. Lost
+  // messages must count too, no matter how they were lost. Here, one network loses ten messages to
+  // a cut link, and the other to a connection reset. All later messages must arrive at the same
+  // times in both.
   Net whole(noisy);
   Net cut(noisy);
   cut.network.cut(0, 1, +1);

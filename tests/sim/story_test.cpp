@@ -1,6 +1,6 @@
-// Tests class Story, which finds the causes of an event, and the explanations of failures that are
-// made from them. The causes must include all earlier events that have led to the event, and no
-// unrelated events on other nodes.
+// Tests the class Story, which traces a simulated event back to its causes, and the explanations of
+// failed runs that are built from it. An explanation must show every event that led to the failure,
+// and must leave out unrelated events on other nodes.
 #include "sim/world/story.h"
 
 #include <fmt/format.h>
@@ -100,9 +100,8 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   World world(spec);
   RunResult result = world.run();
   ASSERT_TRUE(result.violation.has_value());
-  // The form of an explanation depends on the oracle that has reported the violation. This test
-  // needs the form that traces one event back to its causes, so pretend that the oracle was
-  // `durability`.
+  // Only some kinds of violation are explained by tracing one event back to its causes. This test
+  // needs such an explanation, so pretend that the violation is of the kind `durability`.
   result.violation->oracle = "durability";
   const std::string text = explain_text(spec, result, world.story(), 10);
   EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 40) << text;
@@ -110,9 +109,8 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   EXPECT_EQ(text.find("fault 1: "), std::string::npos) << text;
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
-  // The text says "lines in between" where it leaves lines out. Here the limit is one line too
-  // small, but the line that would be dropped is important, and is therefore kept. Nothing is left
-  // out, so these words must not appear.
+  // An explanation must say "lines in between" only if it really leaves lines out. Here, it is one
+  // line over its limit. But that line is too important to drop, so nothing is left out.
   const size_t line_count = outline_of(result, world.story(), 0).lines.size();
   const std::string nearly_all = explain_text(spec, result, world.story(), line_count - 1);
   EXPECT_EQ(nearly_all.find("lines in between"), std::string::npos) << nearly_all;
@@ -168,8 +166,8 @@ TEST(Story, KnowsWhichMessagesNoiseHasStruck) {
   EXPECT_GT(fates[MessageFate::kDuplicate], 0);
   EXPECT_EQ(fates[MessageFate::kLost], noise[NoiseEvent::LOSE]);
   EXPECT_EQ(fates[MessageFate::kCorrupted], noise[NoiseEvent::CORRUPT]);
-  // For each duplicated message, the network sends a second copy. Some of these copies never
-  // arrive, because they are still under way when the run ends, or because a link is cut.
+  // A duplicate is not always delivered: its link may be cut, or the run may end first. So fewer
+  // duplicates may arrive than the network has created.
   EXPECT_LE(fates[MessageFate::kDuplicate], noise[NoiseEvent::DUPLICATE]);
 }
 
@@ -213,8 +211,8 @@ TEST(Story, KnowsTheLogsOfAllNodes) {
   const RunSpec spec = explained("seed: 1 params { duration_ms: 1000 workload { clients: 1 } }");
   World world(spec);
   world.run();
-  // No node fails in this run, so each one adds the same entries in the same order. When the run
-  // ends, the newest entries may not have reached all nodes.
+  // No node fails in this run, so all nodes must have the same log. Only the newest entries may be
+  // missing on some nodes, because the run ended before they arrived.
   std::map<uint32_t, Texts> logs;
   for (const Story::LogEntry& entry : world.story().log_entries()) {
     Texts& log = logs[entry.host];
@@ -250,8 +248,8 @@ TEST(Story, KnowsTheRequestsToAnyStateMachine) {
   EXPECT_GT(ok_count, 0u);
   EXPECT_GE(ok_count, result.ops.ok);  // reads by the local clients of nodes are not counted there
   const std::string page = report_html(spec, result, world.story(), "a run", "a command");
-  // The page must mention a client's command, as in "client 3's command". The page stores numbers
-  // apart from their texts, so the placeholder \u0001 stands where the 3 would be.
+  // Look for a text such as "client 3's command". In the source of the page, each number in a text
+  // is replaced by the placeholder \u0001.
   EXPECT_NE(page.find("client \\u0001's command"), std::string::npos);
 }
 
@@ -280,7 +278,8 @@ World* checked_world = nullptr;
 
 TEST(Explain, EndsWithTheStepInWhichACheckFailed) {
   RunSpec spec = explained("seed: 1 params { duration_ms: 1000 }");
-  // This value is invalid and makes a CHECK fail. A scenario could not contain it.
+  // Make a CHECK fail by using an invalid parameter. It is set directly, because a scenario with
+  // this value would be rejected.
   spec.params.mutable_raft()->set_append_entries(0);
   const auto explain_failure = [](const std::string& message) {
     const RunResult result = checked_world->result_of_failed_check(message);
@@ -306,11 +305,11 @@ TEST(Explain, KnowsWhenAViolationCanBeSeen) {
     return violation_ns(result, world.story());
   };
   EXPECT_EQ(seen_at({"durability", "", "", 0}), result.sim_time.count());
-  // If a violation is about requests, its time is that of the last answer, here 30 ns. The second
-  // request, sent at 20 ns, was never answered.
+  // A violation that involves client requests is dated to the last answer. Here, one request is
+  // answered at 30 ns and the other is never answered, so the time is 30 ns.
   EXPECT_EQ(seen_at({"witness", "", "", 0, {}, {{0, 10, 30, ""}, {0, 20, {}, ""}}}), 30);
-  // If a violation is about a log entry, its time is the moment at which the first node commits
-  // that entry.
+  // A violation that involves a log entry is dated to the moment when the entry was first
+  // committed.
   const std::vector<Story::Line> lines = world.story().lines();
   const auto commit = std::find_if(lines.begin(), lines.end(), [](const Story::Line& line) {
     return line.text.find("committed up to 1") != std::string::npos;
@@ -338,8 +337,8 @@ TEST(Explain, TellsWhyNobodyServesWithoutRepeatingIt) {
             std::string::npos);
 }
 
-// The answer to a forwarded request is lost. The node that has forwarded the request waits for this
-// answer until the run ends.
+// A scenario in which node 2 forwards an increment to the leader, and the leader's answer is lost.
+// Node 2 keeps waiting for the answer until the run ends.
 constexpr const char* kLostAnswer =
     "seed: 700192 params { duration_ms: 1000 workload { clients: 1 } steady_ms: 1 "
     "raft { request_timeout_ms: 10000 } } "
@@ -351,8 +350,8 @@ constexpr const char* kLostAnswer =
 TEST(Explain, FollowsARequestThroughLossAndRetry) {
   const std::string text =
       explained_as(explained(kLostAnswer), {"exactly-once", "a clause", "a message", 0, {0, 2}});
-  // The violation names the increment by 100. So the explanation must show this increment, although
-  // it happened long before the message was lost.
+  // The increment by 100 is one of the operations that the violation blames. So the explanation
+  // must show it, although it finished long before any message was lost.
   expect_all(text, {"asks n2: increment c0 by 100 (session 2, sequence 1)",
                     "increment c0 by 100 (session 2, sequence 1) of n2 -> proposes entry 3",
                     "answers n2: 100", "to increment c0 by 100 (session 2, sequence 1)",

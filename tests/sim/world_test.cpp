@@ -1,6 +1,8 @@
-// Tests the simulated world. The same RunSpec must always lead to the same run. Each kind of fault
-// must have its effect for exactly as long as planned. A run that proves nothing must not count as
-// a success.
+// Tests the simulated world:
+// - The same RunSpec must always lead to the same run.
+// - Each kind of fault must have its effect for exactly as long as planned.
+// - A run that has tested nothing, for example because no entry was committed, must not count as a
+//   success.
 #include "sim/world/world.h"
 
 #include <gtest/gtest.h>
@@ -108,9 +110,9 @@ TEST(Determinism, OtherLuckChangesOnlyWhatComesLater) {
   EXPECT_GE(std::stod(before.substr(line)), static_cast<double>(half.count()) / 1e6);
 }
 
-// RunSpec::redraw switches to another seed in the middle of a run. This must also change the
-// election timeouts of nodes that are already running. So when the leader crashes afterwards, the
-// time of the next election must vary with the new seed.
+// RunSpec::redraw switches to a new random seed in the middle of a run. The new seed must also
+// affect the election timeouts of running nodes. To check this, crash the leader after the switch:
+// different seeds must lead to different election times.
 TEST(Determinism, OtherLuckChangesElectionTimeouts) {
   RunSpec spec = small(
       "params { workload { clients: 0 } } "
@@ -167,9 +169,9 @@ TEST(Determinism, NoiseThatNeverHappensAndUnusedParametersChangeNothing) {
 }
 
 TEST(Determinism, AFaultThatFindsNothingToDoChangesNoMessage) {
-  // A RING fault cuts all links except those between neighbours. With three nodes, all nodes are
-  // neighbours, so the fault must make no difference. The test compares the results of the two
-  // runs, and not their digests, because a digest also records that a fault began and ended.
+  // A RING fault lets each node talk only to its two neighbours. With three nodes, this cuts no
+  // link, so both runs must have the same results. Their digests cannot be compared, because a
+  // digest also records the fault itself.
   const RunResult plain = run(small(""));
   const RunResult idle = run(small("fault { kind: RING trigger { at_ms: 700 } duration_ms: 9 }"));
   EXPECT_EQ(idle.faults_idle, 1u);
@@ -187,9 +189,9 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
     const int64_t last_ms = spec.plan.back().trigger().at_ms();
     spec.plan.pop_back();
     const RunResult less = run(spec);
-    // The two runs must be identical until the last fault begins. If it begins after 80 % of the
-    // run, about the first 80 % of their checkpoints should be equal. The test demands only half as
-    // many, because checkpoints are not spread evenly over time.
+    // The runs must be identical until the last fault begins. For example, if it begins after 80 %
+    // of the time, about 80 % of their checkpoint hashes should be equal. Require only half as
+    // many, because checkpoints are not evenly spaced in time.
     const int64_t end_ms = whole.sim_time.count() / 1'000'000;
     const auto expected =
         static_cast<size_t>(static_cast<int64_t>(whole.checkpoints.size()) * last_ms / end_ms / 2);
@@ -201,9 +203,9 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
 }
 
 TEST(Plan, AFaultIsDrawnByItsOwnNumber) {
-  // A run of twice the duration has more faults. But its first faults must be the same as in the
-  // shorter run. Faults that wait for an event are switched off here, because their deadlines
-  // depend on the duration.
+  // Making a run longer must add faults at its end, without changing the earlier ones. Faults that
+  // are triggered by an event are switched off here, because their deadlines depend on the length
+  // of the run.
   const std::vector<std::string> open_end = {"faults.interval_ms=300", "faults.calm_end_ms=0",
                                              "faults.length_ms_max=10", "faults.aimed_percent=0"};
   std::vector<std::string> longer = open_end;
@@ -249,9 +251,9 @@ TEST(Plan, WhatIsCertainStrikesAlone) {
 }
 
 TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
-  // For this seed, the random plan contains only two leadership transfers. Both transfer the
-  // leadership to the node that is already the leader, so they have no effect. The simulator must
-  // add a fault that has an effect.
+  // For this seed, the only random faults are two leadership transfers, which may have no effect.
+  // The simulator must replace the second one by a crash, so that the run is sure to test
+  // something.
   constexpr uint64_t kSeed = 364697;
   const std::vector<Fault> drawn = draw_plan(kSeed, draw_params(kSeed));
   ASSERT_EQ(drawn.size(), 2u);
@@ -331,15 +333,14 @@ TEST(Hang, IsAViolation) {
   EXPECT_EQ(result.event_count, 1000u);
 }
 
-// With this seed, the nodes' priorities change just when the faults end. The leader has already
-// begun a leadership transfer because of the old priorities. The simulator must let this transfer
-// finish, and must not report it as a needless election.
+// With this seed, a leadership transfer is still under way when the faults end, and the node
+// priorities that caused it have just changed. The simulator must let the transfer finish, and must
+// not report it as a needless election.
 TEST(Liveness, ATransferThatIsUnderWayMayFinish) { expect_ok(run(swarm(273041529))); }
 
-// The simulator must not report a violation if a repair cannot finish. Here, n3 has forgotten its
-// vote, so its repair needs an answer from every other voter. But n2 cannot answer, because it has
-// lost its disk and was never replaced. The simulator once raised a false alarm in this situation,
-// with the seed 273075427.
+// n3 has forgotten its vote, so its repair needs an answer from every other voter. But n2 is lost
+// and was never replaced, so the repair cannot finish. This is not a bug in Tally, and the
+// simulator must not report a violation. (It once did, with the seed 273075427.)
 TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
   const RunResult result = run(small(R"(
       params { nodes: 7 duration_ms: 1100 workload { clients: 0 } steady_ms: 1 }
@@ -356,9 +357,9 @@ TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
 }
 
 TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
-  // At the end of a run, the simulator restores all links, to check whether the nodes can recover.
-  // But it does not make the links faster. In this run, messages take so long that each candidate
-  // gives up before it gets the answers.
+  // Make the network so slow that every candidate gives up before the votes arrive. At the end of
+  // the run, the simulator ends all faults and expects a leader to be elected. The network stays
+  // slow, so it must report a violation.
   const RunResult result =
       run(small("params { network { latency_us_min: 900000 "
                 "latency_us_max: 1000000 } }"));
@@ -535,12 +536,12 @@ TEST(Faults, AFullDiskTakesNoEntriesAndGoesOnWhenThereIsRoom) {
   EXPECT_GT(seen(result, NoteKind::follower_full), 0u);
 }
 
-// The disks of both followers are full, but the leader's disk is not. Clients must still get clear
-// answers: writes are refused as not applied, and reads work. When the disks have space again, the
-// cluster must continue without help.
+// The disks of both followers are full, but the leader's is not. Writes must be refused as "not
+// applied", and reads must work. When the disks have space again, the cluster must continue without
+// help.
 //
-// A node whose disk is full may still have unused space inside its log files. So the test repeats
-// the fault four times, 100 ms apart, to be sure that the followers really run out of space.
+// The test fills the disks four times, 100 ms apart, because a follower may at first still have
+// unused space inside its log files.
 TEST(Faults, AQuorumOfFullDisksUnderALeaderWithRoomRefusesWritesAndServesReads) {
   for (int at_ms = 400; at_ms <= 600; at_ms += 50) {
     const RunResult result = run(small(
@@ -590,8 +591,8 @@ TEST(Damage, TheAtlasSparesAQuorum) {
   EXPECT_EQ(all.faults_fired[BIT_ROT], 2u);
 }
 
-// The nodes are damaged one after the other. Each repair needs entries that the previous repair has
-// restored.
+// The logs of all three nodes are damaged, one after the other. So later repairs must copy entries
+// from nodes that were themselves repaired.
 TEST(Damage, WandersFromNodeToNode) {
   const std::string restart = "restart: true duration_ms: 100";
   const RunResult result = run(small("params { duration_ms: 5000 } " + rot(1, 800, restart) +
@@ -616,10 +617,12 @@ TEST(Damage, AWipedNodeIsRepaired) {
 }
 
 TEST(Damage, ACandidateThatLosesItsDiskBeforeAnybodyHearsOfItMayVoteAgain) {
-  // n1 transfers its leadership to n3. n3 votes for itself in term 2, but no other node receives
-  // its vote request. Then n3 loses its disk and no longer knows about this vote. n1 repairs n3 in
-  // term 1 and transfers its leadership to n2, so n3 votes for n2 in term 2. This second vote in
-  // the same term is safe, because no node has counted the first one.
+  // n3 votes twice in term 2:
+  // 1. It becomes a candidate and votes for itself, but its messages are lost.
+  // 2. It loses its disk, forgets this vote, and is repaired in term 1.
+  // 3. n2 becomes a candidate in term 2, and n3 votes for it.
+  //
+  // This is safe, because no other node has heard of the first vote.
   const std::string sent = "when { note { name: 'transfer_sent' } }";
   RunResult result;
   const std::string trace =
@@ -683,8 +686,8 @@ TEST(Administration, ANodeWithANewDiskReturnsAsANewMember) {
   expect_ok(result);
   EXPECT_EQ(seen(result, NoteKind::repair_begun), 0u) << "this is no repair, but a new node";
   EXPECT_TRUE(tells(trace, "a new node begins with an empty one"));
-  // These are three changes of the members: the old node is removed, the new one is added as a
-  // learner, and then gets a vote.
+  // Replacing a node takes three changes of the members: remove the old node, add the new one as a
+  // learner, and make it a voter.
   EXPECT_EQ(result.member_changes.committed, 3u);
   EXPECT_EQ(result.member_changes.rolled_back + result.member_changes.abandoned, 0u);
 }
@@ -767,9 +770,9 @@ bool hears_during_fault(const std::string& trace, int to, int from) {
   return false;
 }
 
-// Returns the trace of a run with a fault that lasts for one second. The clock of n1 jumps forward
-// before the fault, so that n1 becomes the leader. Clients send so many requests that the trace
-// shows a message on every link that is not cut.
+// Runs a cluster with a network fault that lasts one second, and returns the trace. The clients
+// send so many requests that the trace shows which links still work. To make n1 the leader, its
+// clock jumps forward early in the run.
 std::string cut_trace(const std::string& fields, int nodes) {
   return traced(small("params { nodes: " + std::to_string(nodes) +
                       " duration_ms: 2500 workload { clients: 5 think_us_max: 10000 } } "
@@ -824,9 +827,8 @@ TEST(Cuts, AFlappingLinkComesAndGoes) {
   expect_ok(run(spec));
   const RunResult steady =
       run(small(fault("kind: PARTITION target { node: 3 } duration_ms: 950", "at_ms: 500")));
-  // Every run has one election timeout, which starts the first election. In `steady`, n3 is cut off
-  // for a long time, so it has further timeouts. In `spec`, its links come and go, so it hears from
-  // the leader in time.
+  // Both runs need one election timeout to elect their first leader. In `steady`, n3 is cut off
+  // without a break, so it times out again. In `spec`, its links keep coming back, so it does not.
   EXPECT_GT(seen(steady, NoteKind::election_timeout), 1u);
   EXPECT_EQ(seen(run(spec), NoteKind::election_timeout), 1u);
   EXPECT_GT(seen(run(spec), NoteKind::probing), 0u);
@@ -850,8 +852,8 @@ TEST(Cuts, OverlappingOnesEndOneByOne) {
 TEST(LocalReads, EveryNodeAnswersFromItsOwnState) {
   const RunResult result = run(small("params { workload { local_read_ms: 10 } }"));
   expect_ok(result);
-  // Count the reads of the local clients, which run inside the nodes. Their numbers are higher than
-  // those of the ordinary clients.
+  // Count the reads of the clients that run inside the nodes. They can be recognised by their
+  // client numbers, which come after those of the ordinary clients.
   std::map<uint64_t, size_t> reads;
   for (const Operation& operation : result.history) {
     if (client_of_lane(operation.client) > calm_params().workload().clients()) {
@@ -891,9 +893,9 @@ TEST(LocalReads, TheirLatencyDoesNotDependOnTheHeartbeat) {
   }
 }
 
-// n4 misses an increment while it is cut off, and later receives it as part of a snapshot. As soon
-// as n4 has stored the snapshot, n1 transfers its leadership to n4. The oracles must accept this
-// transfer: the increment is not in the log on n4's disk, but it is durable in the snapshot.
+// n4 misses an increment, and later receives it as part of a snapshot. Right after that, the leader
+// hands its leadership over to n4. The oracles must accept this. The increment is missing from n4's
+// log, but it is durable in n4's snapshot.
 TEST(Transfer, MayFollowRightAfterASnapshot) {
   const RunResult result = run(small(R"(
       params { nodes: 4 steady_ms: 1 raft { snapshot_bytes: 30 kept_log_bytes: 0 }
@@ -947,8 +949,8 @@ TEST(Plan, AimedFaultsBeginAtEventsInsideNodes) {
     for (size_t i = 0; i < spec.plan.size(); ++i) {
       const Trigger& trigger = spec.plan[i].trigger();
       const int64_t begun_ns = result.record.begun_ns(static_cast<int>(i));
-      // Check only the faults that wait for an event and have a deadline. Some seeds take faults
-      // from a scenario file, and those may have no deadline.
+      // Check only the faults that are triggered by an event and have a deadline. Faults that come
+      // from a scenario file may have no deadline.
       if (!trigger.has_when() || !trigger.has_deadline_ms()) continue;
       ++aimed;
       if (begun_ns < 0) continue;
@@ -969,9 +971,9 @@ TEST(Plan, SomeRunsCutOffOneLeaderAfterTheOther) {
         std::count_if(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
           return fault.kind() == ISOLATE_LEADER && fault.trigger().has_when();
         });
-    // Use only runs whose plan isolates the leader at least ten times, and has at most one other
-    // fault. That one is allowed because the simulator adds a fault to a plan that might otherwise
-    // have no effect.
+    // Use only runs that isolate the leader at least ten times. Allow one other fault, because the
+    // simulator may turn the last fault into a crash, to be sure that at least one fault has an
+    // effect.
     if (isolations < 10 || isolations + 1 < std::ssize(spec.plan)) continue;
     const RunResult result = run(spec);
     expect_ok(result);

@@ -88,16 +88,16 @@ class DiskWorld final : public SimDiskHost {
   }
 
   SimDisk disk{*this};
-  // Makes the disk freeze at a chosen moment. The moments right before and right after each write
-  // and each sync are numbered from 1, and this is the number of the chosen one. 0 means never.
+  // When the disk freezes, as if the node had stopped. There is one possible moment before and one
+  // after each write and each sync, and they are numbered from 1. 0 means never.
   uint64_t freeze_at = 0;
-  // The moments at which the host could have crashed so far, such as "just before a sync", each
-  // with the name of the file that was being accessed.
+  // A list of all moments so far at which the node could have crashed, such as "just before a
+  // sync". Each comes with the name of the file involved.
   std::vector<std::pair<DiskPoint, std::string>> points;
   std::vector<Synced> synced;
   uint64_t draw_count = 0;
-  // Makes a single disk call fail, if disk.set_faults(true) was called. For example, with the
-  // values kWrite, 3 and kIoError, the third write fails with kIoError.
+  // These three fields make one disk call fail. For example, kWrite, 3 and kIoError make the third
+  // write fail with kIoError. They have no effect until disk.set_faults(true) is called.
   DiskCall fault_call = DiskCall::kWrite;
   uint64_t fault_after = 0;
   DiskStatus fault = DiskStatus::kIoError;

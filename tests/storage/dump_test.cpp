@@ -153,8 +153,8 @@ TEST(Dump, MarksWhatStandsInTheWrongPlace) {
 }
 
 TEST(Dump, NamesAFormatThatItDoesNotKnow) {
-  // A later release may write a longer header into the segments, which are the files of the log.
-  // dump_file() must still recognise it.
+  // This log file has a newer format with a longer header, as a future release might write it.
+  // dump_file() must still recognise the header.
   std::string payload(200, '\0');
   payload[0] = static_cast<char>(kLogFormatVersion + 1);
   std::string bytes;

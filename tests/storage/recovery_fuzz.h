@@ -96,9 +96,8 @@ class RecoveryFuzz final : private StorageClient {
     return settle([&] { wal_->write(write); });
   }
 
-  // Fills the data directory before it is damaged. `seed` decides how many entries are written,
-  // whether one of them is replaced later, whether there is a snapshot, and whether the log is
-  // compacted.
+  // Writes the data that the fuzzer will then damage. `seed` selects the number of log entries, and
+  // whether the node also replaces an entry, takes a snapshot or compacts its log.
   void live(uint64_t seed) {
     CHECK(start().outcome == Recovered::Outcome::kEmpty);
     for (uint64_t i = 1; i <= 4 + seed % 12; ++i) {
@@ -168,8 +167,8 @@ class RecoveryFuzz final : private StorageClient {
     world_.run();
   }
 
-  // Lets the node run between two rounds of damage to its files. The node recovers its log and,
-  // unless recovery refuses the log, writes a new term and a new entry.
+  // Starts the node on the damaged files. Unless recovery refuses to start, the node then writes a
+  // new term and a new entry.
   void go_on() {
     const Recovered recovered = start();
     judge(recovered);
@@ -183,8 +182,8 @@ class RecoveryFuzz final : private StorageClient {
     CHECK(write(next));
   }
 
-  // Checks the result of recovery: it must contain only entries that were written before, and a
-  // message if there was a problem.
+  // Checks the result of recovery. Recovery must not invent entries, and must explain any problem
+  // in its message.
   void judge(const Recovered& recovered) {
     for (const Entry& entry : recovered.entries) {
       CHECK(std::find(written_.begin(), written_.end(), entry) != written_.end(),

@@ -42,8 +42,8 @@ struct State {
   HardState hard_state;
   std::vector<Entry> entries;
 
-  // Changes this state as if the term, the vote and the first `entry_count` entries of `write` had
-  // been written.
+  // Applies `write` to this state, but only the first `entry_count` of its entries. The term and
+  // the vote are always applied.
   void apply(const StorageWrite& write, size_t entry_count) {
     if (write.hard_state) hard_state = *write.hard_state;
     if (entry_count == 0) return;
@@ -341,9 +341,9 @@ class CrashRun {
     node.start();
   }
 
-  // Makes random writes until `count` of them are acknowledged, or until the disk freezes.
-  // `freeze_at` says when it freezes: 1 is just before the first disk call, 2 is the next moment
-  // just before or after a call, and so on. 0 means never.
+  // Makes `count` random writes, but stops early if the disk freezes. `freeze_at` selects the
+  // moment of the freeze: 1 is just before the first disk call, and each higher number is one
+  // moment later. 0 means never.
   void write_some(uint64_t count, uint64_t freeze_at) {
     node.world.points.clear();
     node.world.freeze_at = freeze_at;
@@ -381,9 +381,9 @@ class CrashRun {
   uint64_t kept = 0;
 
  private:
-  // Returns true if `found` is a correct result of recovery. All acknowledged writes must be there.
-  // The write that was in flight during the crash may be complete or missing. If it was too large
-  // for one batch, it may also lack its last entries.
+  // Returns true if recovery may return the state `found`. It must contain all acknowledged writes.
+  // The write that the crash interrupted must be either complete or missing. Only a write that is
+  // too large for one batch may survive in part, without its last entries.
   bool allowed(const State& found) const {
     if (found == acknowledged) return true;
     if (!in_flight) return false;
@@ -444,10 +444,10 @@ TEST(WalCrash, EveryDiskPoint) {
   EXPECT_GT(kept, runs / 20);
 }
 
-// The log prepares its next segment in the background by filling it with zeros, about two bytes for
-// each byte that is appended. Writing all zeros at once would delay the next sync of the log.
-// Writing them too slowly would make the log wait for the segment. The test also checks this speed
-// after a power loss has interrupted the preparation.
+// The log prepares its next segment file by filling it with zeros. Writing them all at once would
+// delay the next sync, and writing them too slowly would make the log wait for the file. So the log
+// must write about two zeros for each byte that is appended. This must also hold after a power
+// loss.
 TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   constexpr uint64_t kSegmentBytes = 64 << 10;
   constexpr uint64_t kChunkBytes = kSegmentBytes / 4;
@@ -476,9 +476,8 @@ TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   EXPECT_EQ(node.restart().entries.size(), index);
 }
 
-// One node survives many crashes in a row. The order of the segments must stay correct all the
-// time, although crashes leave behind incomplete writes, and segments that were prepared but never
-// used.
+// Crashes and restarts the same node many times. The crashes leave behind half-finished writes and
+// unused segment files. Recovery must still put the segments in the right order each time.
 TEST(WalCrash, LongLife) {
   for (uint64_t seed = 1000; seed < 1000 + effort(40); ++seed) {
     CrashRun run(seed, random_config(seed), 150);
@@ -558,8 +557,8 @@ TEST_F(WalDamage, TheMessageNamesFileOffsetAndIndex) {
   EXPECT_TRUE(recovered.entries.empty());
 }
 
-// If a log file is damaged, the error message must say at which log index the damage begins. This
-// must work even if recovery finds the damage before it has read any log entry.
+// The error message for a damaged log must say at which log index the damage begins, even if there
+// is no readable entry before the damage.
 TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
   const auto message_with = [&](uint64_t segment, uint64_t gone) {
     if (gone != 0) node.world.disk.rename(segment_name(gone), "elsewhere", 0);
@@ -576,17 +575,17 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
   EXPECT_TRUE(message_with(2, 0).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at index {}: ", in_first + 1)))
       << message_with(2, 0);
-  // Now segment 2 has a damaged header, and segment 1 is gone, as after a compaction. Recovery
-  // cannot know at which index segment 2 begins. It only knows where segment 3 begins, so the
-  // message must say "at or before".
+  // Remove segment 1, as a compaction would, and damage the header of segment 2. Recovery now
+  // cannot know the exact index of the damage, only that it comes before segment 3. So the message
+  // must say "at or before".
   EXPECT_TRUE(message_with(2, 1).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", in_two)))
       << message_with(2, 1);
 }
 
-// A file is named like a log segment, but contains garbage. Recovery must assume that it was a real
-// segment, which may have held a newer vote. So the node must treat its vote as lost, and its log
-// as damaged.
+// A file has the name of a log segment, but contains garbage. It may once have been a real segment
+// that held the node's latest vote. So recovery must report that the log is damaged and that the
+// vote is lost.
 TEST_F(WalDamage, AStrayFileIsNamed) {
   const std::string stray = "wal-00000000000000ff";
   node.world.poke_new(stray, std::string(1024, 'x'));
@@ -616,9 +615,9 @@ TEST_F(WalDamage, AFileWithANumberThatNoLogReachesIsIgnored) {
 
 // ---- An undamaged, but outdated data directory
 
-// A log whose newest files were removed looks like a valid, shorter log. So does a log that was
-// restored from an old backup. Recovery can notice the loss only if the caller tells it how far the
-// log once reached, in `known_batch`.
+// A log that has lost its newest files, or was restored from an old backup, looks like a valid,
+// shorter log. So the caller passes `known_batch`, which says how far the log once reached. If the
+// log now ends earlier, recovery must report damage.
 TEST_F(WalDamage, ALogThatEndsBeforeAKnownBatchIsDamaged) {
   const uint64_t known = node.wal->durable_batch();
   EXPECT_EQ(known, kEntryCount);
@@ -643,9 +642,8 @@ TEST_F(WalDamage, ALogThatEndsBeforeAKnownBatchIsDamaged) {
   EXPECT_TRUE(has_lost_votes(node.restart()));
 }
 
-// A node that has forgotten its vote must not vote until its repair is complete. Here, the new log
-// that it writes during the repair is damaged, too. Recovery must still report that the vote is
-// lost.
+// A node has lost its vote, so it must not vote until it is repaired. During the repair, its new
+// log is damaged as well. Recovery must still report the vote as lost.
 TEST(WalRepair, AForgottenVoteStaysForgottenIfTheNewLogIsDamaged) {
   Node node(1);
   node.config.known_batch = 1;
@@ -670,9 +668,9 @@ TEST(WalRepair, ALogThatIsGoneIsDamaged) {
   EXPECT_TRUE(has_lost_votes(node.restart()));
 }
 
-// If the last write in the log is unreadable, recovery assumes that a crash interrupted it. But a
-// write begins only when the previous one is durable. So if any write follows the unreadable one,
-// even an empty write, recovery must report damage.
+// An unreadable write at the very end of the log may just have been interrupted by a crash. But if
+// another write follows it, even an empty one, it must once have been complete. Recovery must then
+// report damage.
 TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
   const std::vector<uint64_t> batch_ends = ends_in(3);
   ASSERT_TRUE(node.write(StorageWrite{}));
@@ -685,9 +683,9 @@ TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
 
 // ---- Repair
 
-// A node whose log is damaged in an early batch starts a new, empty log. It keeps its term and
-// vote, because the newest batch contains them too. Every restart must then report the log as
-// damaged, until a write declares that the repair is complete.
+// If the log is damaged near its beginning, the node starts a new, empty log. It keeps its term and
+// vote, which are repeated at the end of the old log. Recovery must keep reporting the damage at
+// every restart, until the node writes that its repair is complete.
 TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
   node.world.flip(segment_name(1), ends_in(1)[1] + 20, 1);
   ASSERT_EQ(node.start().outcome, Outcome::kDamaged);
@@ -717,9 +715,9 @@ TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
   EXPECT_EQ(node.restart().entries.size(), 21u);
 }
 
-// After a new log has replaced a damaged log, the old files may still exist. Recovery must ignore
-// them completely. Here, one old file has a wrong header and another has a wrong size, so recovery
-// would notice them in its very first checks.
+// The files of a damaged log may still exist after a new log has replaced it. Recovery must ignore
+// them. Here, one old file has a wrong header and another has a wrong size, so even a brief look at
+// them would cause an error.
 TEST_F(WalDamage, WhatIsLeftOfALogThatWasReplacedSaysNothing) {
   const std::string other = node.media(2).substr(0, kSegmentRecordBytes);
   node.world.poke(segment_name(1), 0, other);
@@ -770,8 +768,9 @@ TEST_F(WalDamage, TermAndVoteAreLostWithTheEndOfTheLog) {
   EXPECT_TRUE(has_lost_votes(node.start()));
 }
 
-// Recovery cuts off a torn write at the end of the log. It must not do so if a sector is
-// unreadable. The sector may have contained durable entries and a vote, so this is damage.
+// Recovery must report an unreadable sector as damage, because the sector may have held durable
+// entries or a vote. It must not simply cut the log off there, as it does after an interrupted
+// write.
 TEST_F(WalDamage, AnUnreadableSectorIsDamage) {
   ASSERT_NE(node.world.disk.spoil(600, "wal-0000000000000001"), "");
   const Recovered recovered = node.start();
@@ -781,9 +780,10 @@ TEST_F(WalDamage, AnUnreadableSectorIsDamage) {
   EXPECT_NE(recovered.message.find("wal-0000000000000001 offset"), std::string::npos);
 }
 
-// Repeats the repair of a damaged log, each time with a power loss at another disk call. After each
-// restart, the node must know its term and vote, and its log must be either under repair or
-// completely repaired. Everything that was acknowledged as durable must still be there.
+// Tests that the repair of a damaged log survives a power loss at any disk call. After the restart:
+// - the node must know its term and vote,
+// - the log must be either still under repair or completely repaired,
+// - all acknowledged writes must still be there.
 void crash_at_every_point_of_a_repair(const std::function<void(Node& node)>& damage) {
   uint64_t points = 0;
   for (uint64_t freeze_at = 1;; ++freeze_at) {
@@ -834,9 +834,8 @@ TEST(WalRepair, CrashAtEveryDiskPoint) {
   crash_at_every_point_of_a_repair([](Node& node) { node.world.flip(segment_name(1), 400, 1); });
 }
 
-// The log is damaged because its second file has the header of the first one. The repair removes
-// the old files one by one, so a power loss can leave some of them behind. Recovery must cope with
-// this, wherever the repair was interrupted.
+// Damages the log by copying the header of its first file into its second file. A power loss during
+// the repair can leave some of these old files behind, and recovery must cope with them.
 TEST(WalRepair, CrashAtEveryDiskPointWithAStrayHeader) {
   crash_at_every_point_of_a_repair([](Node& node) {
     node.world.poke(segment_name(2), 0, node.media(1).substr(0, kSegmentRecordBytes));
@@ -993,8 +992,9 @@ TEST_F(WalDamage, ASegmentOfAnotherDirectoryIsSaid) {
       << recovered.message;
 }
 
-// A client can send a command whose bytes look like a batch of the log. If a crash interrupts the
-// write of this command, recovery must still recognise a torn write, and not report damage.
+// Recovery treats an unreadable write as damage if it finds a later write behind it. A client could
+// fake such a later write inside its command. Recovery must not be fooled: if a crash interrupts
+// the write of this command, the log is not damaged.
 TEST(WalCrash, CommandsCannotPassForABatch) {
   Node node(1, {8192, 8192});
   node.start();
@@ -1005,8 +1005,7 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
     BatchHeader header;
     header.own = {1, batch + kBatchRecordBytes + kRecordHeaderBytes + forged.size()};
     header.proven = header.own;
-    // A client cannot know the id of the data directory, so this is the only field that it cannot
-    // forge.
+    // A client can forge every field except the id of the data directory, which it does not know.
     header.directory_id = 0;
     append_batch_record(header, forged);
   }
@@ -1246,9 +1245,9 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                  .log_time_ns = 0,
                  .payload = "old"},
                 old);
-  // Overwrite the piece with the old data, without the knowledge of the snapshot store. The disk
-  // will still report this write to the store when it completes. To make the store ignore the
-  // report, use a token for snapshot 99, which does not exist.
+  // Secretly overwrite the piece with old data. The disk tells the snapshot store about every
+  // completed write. So label this write as belonging to snapshot 99, which does not exist, to make
+  // the store ignore it.
   node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)),
                         SnapshotStore::kFirstToken + (99 << 8));
   node.world.run();
@@ -1274,9 +1273,9 @@ TEST(WalSnapshot, ADroppedOneLeavesNothingBehind) {
   EXPECT_EQ(recovered.pieces, (std::vector<std::string>{"of the second"}));
 }
 
-// The node abandons several snapshots, each while one of its disk calls is still in progress. These
-// calls then complete out of order. So each call needs a buffer of its own, which must outlive the
-// abandoned snapshot.
+// The node abandons several snapshots while the disk is still working on them. The disk calls
+// complete later, in any order. So each call's buffer must stay valid even after its snapshot is
+// abandoned.
 TEST(WalSnapshot, CallsOfDroppedOnesCompleteInAnyOrder) {
   Node node(1);
   node.start();
@@ -1287,9 +1286,9 @@ TEST(WalSnapshot, CallsOfDroppedOnesCompleteInAnyOrder) {
   node.world.disk.set_latency({Duration(10), Duration(10), Duration(10), Duration(10)});
   node.wal->finish_snapshot();
   const std::string name = snapshot_name(LogIndex(2));
-  // Run until the first snapshot's file has its final name. After syncing the directory, the store
-  // reads the file back to check it. Slow the disk down for this read, so that it completes long
-  // after the calls for the later snapshots.
+  // The store renames a finished snapshot file, and then reads it back to check it. Wait for the
+  // rename, and then slow down this read, so that it is still in progress while the next snapshots
+  // are written.
   while (!node.world.disk.size(name)) ASSERT_TRUE(node.world.step());
   node.world.disk.set_slowdown(1000);
   ASSERT_TRUE(node.world.step());
@@ -1308,9 +1307,8 @@ TEST(WalSnapshot, CallsOfDroppedOnesCompleteInAnyOrder) {
   EXPECT_EQ(recovered.snapshot->last, mark(8));
 }
 
-// A node writes entries and snapshots, and compacts its log. The test repeats this once for each
-// disk call, with a crash at this call. Everything that was acknowledged must still be in the log
-// or in a snapshot.
+// Tests a crash at every disk call while a node writes entries, takes snapshots and compacts its
+// log. After each crash, every acknowledged entry must still be in the log or in a snapshot.
 TEST(WalSnapshot, CrashAtEveryDiskPoint) {
   for (uint64_t seed = 0; seed < effort(6); ++seed) {
     uint64_t point_count = 1;
@@ -1371,9 +1369,9 @@ TEST(WalSnapshot, CrashAtEveryDiskPoint) {
 TEST(WalFailure, AnyFailedCallStopsTheLog) {
   for (const DiskCall call : {DiskCall::kWrite, DiskCall::kSync, DiskCall::kCreate,
                               DiskCall::kRename, DiskCall::kSyncDirectory}) {
-    // Make the first call of this kind fail, then the second, and so on up to the 16th. Fewer calls
-    // would not reach the writes of log entries, because each segment file is first filled with
-    // zeros, which takes four writes.
+    // Let the first call of this kind fail, then the second, and so on. Go as far as 16, because
+    // the first writes only fill the segment files with zeros, and the writes of log entries must
+    // be tested too.
     for (uint64_t after = 1; after <= 16; ++after) {
       Node node(after);
       node.start();
@@ -1401,8 +1399,8 @@ TEST(WalFailure, AnyFailedCallStopsTheLog) {
   }
 }
 
-// A sync can fail while the log is writing no entries, because the next segment and snapshots are
-// synced in the background. The log must report such an error at once.
+// Snapshots and the next segment file are synced in the background. If such a sync fails, the log
+// must report the error at once, even though no write of entries is waiting for it.
 TEST(WalFailure, AFailedSyncInTheBackgroundStopsTheLog) {
   Node spare(1);
   spare.start();
@@ -1445,8 +1443,9 @@ TEST(WalFailure, AFailedRemovalNamesTheFile) {
 
 // ---- A full disk ----
 
-// When the disk is full, the log still uses the space that its files already have, but it keeps a
-// reserve for votes. It loses no data. When there is space again, it continues without a restart.
+// When the disk is full, new entries have to wait, but votes can still be written, because the log
+// reserves space for them. When there is free space again, the log must continue without a restart
+// and without losing data.
 TEST(WalFullDisk, EntriesWaitVotesDoNotAndAllGoesOnByItself) {
   Node node(3);
   node.start();
@@ -1522,9 +1521,9 @@ TEST(WalFullDisk, ASnapshotWithoutRoomIsGivenUpAndGivesItsPartBack) {
   EXPECT_TRUE(node.write_snapshot(mark(1), {std::string(400, 'a'), std::string(400, 'b')}));
 }
 
-// The disk is too full for the next segment file, so a write has to wait. Meanwhile, the log must
-// not keep a partly allocated file. The write must complete once a snapshot has been taken and the
-// old segments have been deleted.
+// The disk has no room for the next segment file. The log must give back the space that it has
+// already taken for this file, and make the next write wait. The write must complete once a
+// snapshot has allowed the old segments to be deleted.
 TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   Node node(1);
   node.start();
@@ -1560,8 +1559,8 @@ TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   EXPECT_EQ(recovered.base.index + recovered.entries.size(), LogIndex(index));
 }
 
-// The log must not remove segment 1 while the first write to segment 2 is still under way. If the
-// node crashed at that moment, the log could be left without any valid data.
+// The log must not remove segment 1 until the first write to segment 2 is durable. Otherwise, a
+// crash could leave the log without any valid data.
 TEST(WalFullDisk, NothingIsRemovedBehindAWriteUnderWay) {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     Node node(seed);

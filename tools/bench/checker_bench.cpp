@@ -114,9 +114,8 @@ struct Family {
   // The number of increments with an unknown outcome, out of every 1000 increments.
   int64_t ambiguous_per_mille = 0;
   int64_t get_per_mille = 200;
-  // The upper bound of every increment, as a percentage of the value that its counter would reach
-  // if all increments succeeded. With 50, for example, an increment is rejected if it would take
-  // the counter above half of that value. 0 means no bound.
+  // Sets an upper bound on the counters. With 50, for example, a counter may reach only 50 % of the
+  // sum of all its increments, and increments beyond that are rejected. 0 means no bound.
   int64_t upper_share_percent = 0;
   int64_t name_count = 1;
   // If true, the generator applies one increment twice. The history is then not linearizable, and
@@ -139,10 +138,11 @@ int64_t draw_delta(BenchRandom& random, const Family& family) {
   return delta;
 }
 
-// Generates a history in which each client executes one operation after the other. About half of
-// the increments with an unknown outcome take effect, most of them soon, but some much later. A
-// client whose operation has an unknown outcome executes no more operations, and a new client
-// replaces it.
+// Generates a random history in which each client executes one operation at a time.
+//
+// Some increments end with an unknown outcome. About half of these are applied nevertheless,
+// sometimes much later. After such an increment, the client stops, and a new client takes its
+// place.
 History make_history(const Family& family, size_t op_count, uint64_t seed) {
   BenchRandom random(seed);
   History history;
@@ -276,8 +276,8 @@ struct BenchOptions {
   uint64_t budget = 1'000'000;
   // Measure only histories with this many clients. 0 means any number.
   int64_t client_count = 0;
-  // Measure only histories in which this many of every 1000 increments have an unknown outcome. -1
-  // means any number.
+  // Measure only histories with this share of unknown outcomes, per 1000 increments. The value -1
+  // selects all histories.
   int64_t per_mille = -1;
   int64_t name_count = 1;
   std::string only;  // only families whose names begin with this text
@@ -299,10 +299,9 @@ void print_line(const Family& family, size_t op_count, const Measured& measured)
 constexpr int64_t kClientCounts[] = {5, 20, 100};
 constexpr int64_t kPerMilles[] = {0, 10, 50};
 
-// Returns the kinds of histories that the benchmark generates. They differ mainly in the deltas:
-// one kind uses only 1, 10 and 100, for example, and another uses any number up to 1000. Each kind
-// has 20 clients and no unknown outcomes. If `broken` is true, each history contains an error: one
-// increment is applied twice.
+// Returns the kinds of histories that the benchmark generates. They differ mainly in the sizes of
+// their increments: for example only 1, 10 and 100, or any number up to 1000. If `broken` is true,
+// each history contains a deliberate error: one increment is applied twice.
 std::vector<Family> kinds(bool broken) {
   const std::vector<int64_t> chain = {1, 10, 100};
   std::vector<Family> families = {
@@ -322,9 +321,8 @@ std::vector<Family> kinds(bool broken) {
   return families;
 }
 
-// Returns the settings of all histories to measure. Each basic setting from kinds() is combined
-// with each number of clients and each share of unknown outcomes, unless `options` excludes that
-// combination.
+// Returns the settings of all histories to measure. These are all combinations of a kind of
+// history, a number of clients and a share of unknown outcomes, as far as `options` selects them.
 std::vector<Family> selected(const BenchOptions& options) {
   std::vector<Family> families;
   for (const bool broken : {false, true}) {
@@ -369,17 +367,18 @@ int write_history(const BenchOptions& options) {
 // Returns the text of a table cell: the time in milliseconds, or "unknown" if the checker could not
 // decide.
 //
-// The word "masked" is added if the history contains a deliberate error, but the checker has found
-// no violation. The error is an increment that was applied twice. It goes unnoticed if another
-// increment, whose outcome is unknown, can explain the same values.
+// Adds the word "masked" if an increment was deliberately applied twice, but the checker has found
+// no violation. This happens if another increment with an unknown outcome can explain the extra
+// amount.
 std::string cell(const Measured& measured, Verdict expected) {
   const Verdict verdict = measured.result.verdict;
   if (verdict == Verdict::kUnknown) return "unknown";
   return fmt::format("{:.1f}{}", measured.ms, verdict == expected ? "" : " masked");
 }
 
-// Prints a table of the checker's running times. It has one row for each result of kinds(), and one
-// column for each combination of client count and share of unknown outcomes.
+// Prints a table of the checker's running times. Each row is one kind of history (see kinds()).
+// Each column stands for a number of clients and a share of unknown outcomes, such as "20 clients,
+// 1%".
 void print_table(const BenchOptions& options, bool broken) {
   std::string head = broken ? "| deltas, one applied twice |" : "| deltas |";
   std::string rule = "|---|";
@@ -456,8 +455,8 @@ bool read_fast_enough() {
   return false;
 }
 
-// Checks histories for which there are time limits, and in some cases memory limits. Returns the
-// exit code: 0 if all limits were kept, otherwise 1.
+// Tests whether the checker stays within its limits for time and memory on a fixed set of
+// histories. Returns the exit code: 0 if it does, and otherwise 1.
 int print_limits() {
   struct Limit {
     Family family;

@@ -133,9 +133,8 @@ class SnapshotFile {
   std::thread worker_;
 };
 
-// The measurements from one call of Bench::turn(). `turn_ns` is how long the call took. The other
-// two fields are the longest time from one applied increment to the next, in microseconds of wall
-// time and of CPU time.
+// The result of Bench::turn(): how long the measurement took, and the longest pause between two
+// increments. The pause is in microseconds, and is measured both in wall time and in CPU time.
 struct Gaps {
   int64_t turn_ns = 0;
   double wall_longest = 0;
@@ -158,12 +157,12 @@ class Bench {
     for (uint64_t i = 0; i < kNames; ++i) increment(i);
   }
 
-  // Measures how much background work delays increments. Applies increments to random counters for
-  // at least `turn_ns` nanoseconds, and returns the longest pause between two of them.
+  // Measures how much background work delays increments. Applies increments for at least `turn_ns`
+  // nanoseconds, and returns the longest pause between two of them.
   //
-  // `step` does the background work, and is called after every 16 increments. Its argument is true
-  // while it may begin new work, and false once the time is up. The measurement then continues
-  // until `step` returns true to say that its work is complete.
+  // After every 16 increments, it calls `step(has_time_left)` to do some background work. The
+  // measurement ends when the time is up and `step` returns true, which means that its work is
+  // complete.
   template <class Step>
   Gaps turn(int64_t turn_ns, Step step) {
     Gaps gaps;
@@ -228,9 +227,9 @@ class Snapshots {
   Snapshots(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
       : state_(state), file_(file), piece_bytes_(piece_bytes) {}
 
-  // Does a small part of the work on the current snapshot. `time` is true while the benchmark still
-  // has time left, and only then may a new snapshot begin. Returns true when everything is
-  // finished: the time is over, and the last snapshot is written.
+  // Does a small part of the work on the current snapshot. `time` says whether the benchmark has
+  // time left. If so, a new snapshot begins when the previous one is finished. Returns true once
+  // the time is up and the last snapshot is written.
   bool step(bool time) {
     if (!file_.idle()) return false;
     if (!reader_) {

@@ -45,8 +45,8 @@ TOP = pathlib.Path(__file__).resolve().parents[2]
 BUGS = TOP / "tests" / "bugs"
 WORK = TOP / "build" / "bugs"
 TREE = WORK / "tree"
-# Build the copy of the source tree in build/release, just like the original tree. With the same
-# relative paths, ccache can reuse the object files of the release build.
+# The copy of the source tree uses the same build directory name as the original, build/release. The
+# relative paths are then the same, so ccache can reuse the original's object files.
 BUILD = TREE / "build" / "release"
 NOT_COPIED = {"build", ".git", "__pycache__"}
 # tallysim is built from these files and folders.

@@ -1,9 +1,9 @@
-// libraft does all its input and output through the functions in the struct raft_io, and calls its
-// state machine through the struct raft_fsm. This file implements both structs.
+// Connects libraft to the simulator. This file implements the library's two interfaces: raft_io for
+// input and output, and raft_fsm for the state machine.
 //
-// Two functions of raft_io must block until the disk has synced: set_term() and set_vote(). Nothing
-// can block in the simulator, so they return at once. Until the sync is complete, the node then
-// sends nothing and handles no input. For all other nodes, this looks like a blocked process.
+// libraft expects set_term() and set_vote() to block until the disk has synced, but nothing can
+// block in the simulator. So they return at once, and the node sends nothing and handles no input
+// until the sync is complete. To the other nodes, this looks the same as blocking.
 #include "tools/libraft/node.h"
 
 #include <fmt/format.h>
@@ -54,9 +54,9 @@ class Node final : public sim::SystemNode {
   }
 
  private:
-  // A client's request that libraft has not completed yet. An increment uses the field `apply`, and
-  // a read uses `barrier`. A barrier commits an empty log entry, which is libraft's only way to
-  // make sure that a read sees the latest state.
+  // A client's request that libraft has not completed yet. An increment uses the field `apply`. A
+  // read uses `barrier`, which commits an empty log entry. In libraft, that is the only way to make
+  // sure that a read sees the latest state.
   struct Waiting {
     Node* node = nullptr;
     sim::SystemRequest request;
@@ -210,8 +210,8 @@ void Node::send(raft_io_send* request, const raft_message& message, raft_io_send
                         fmt::format("the receiver of its {} is {}", encoded.name,
                                     to == kNoNode ? "node 0" : "an invalid number"));
   }
-  // Add refusals to the trace explicitly. The trace shows changes of the node's status, and a
-  // refusal changes nothing.
+  // If this message refuses a vote or an append, add it to the trace. It would not appear there
+  // otherwise, because the trace shows only changes of the node's status.
   if (is_refusal(message) && env_.is_traced()) env_.trace("answers: " + encoded.text);
   outputs_.push_back([=, this, encoded = std::move(encoded)]() mutable {
     env_.send(to, std::move(encoded));
@@ -318,9 +318,9 @@ void Node::on_applied(void* data, int status) {
 
 void Node::answer(const Waiting& waiting, Result result) {
   outputs_.push_back([this, number = waiting.request.number, result, reply = reply_] {
-    // Only voters tell the client who the leader is. In libraft, a non-voter remembers its last
-    // leader even long after that leader has stepped down. If it named that leader, the client
-    // could be sent back and forth between the two nodes forever.
+    // Tell the client who the leader is only if this node is a voter. In libraft, a non-voter may
+    // still name a leader that stepped down long ago. The two nodes could then send the client back
+    // and forth forever.
     const bool is_voter = std::ranges::count(*voters(), env_.node_id()) > 0;
     env_.answer({number, result, reply, is_voter ? status()->leader : kNoNode});
     waiting_.erase(number);
@@ -331,9 +331,9 @@ void Node::transfer_leadership(NodeId to) {
   inputs_.push_back([this, to] { raft_transfer(&raft_, &transfer_, to.value(), nullptr); });
 }
 
-// Does one step that brings the group closer to the voters in `wanted`, because the library changes
-// only one member at a time. A new node is first added without a vote, and gets its vote in a later
-// step. If the previous step is not complete yet, the library refuses the new step.
+// Makes one change that brings the voters closer to `wanted`. libraft can change only one member at
+// a time, and refuses while the previous change is incomplete. A new node takes two changes: it is
+// first added without a vote, and later made a voter.
 void Node::change_one_voter(const std::vector<NodeId>& wanted) {
   const auto tell = [&](int error, std::string_view what, raft_id id) {
     if (error == 0) env_.trace(fmt::format("{} n{}", what, id));

@@ -7,9 +7,10 @@
 
 namespace tally::libraft {
 
-// Starts a node, which recovers its state from the disk of `env`. Destroying the node does not free
-// the memory that libraft has allocated. To avoid a leak, the caller should install an allocator of
-// its own with raft_heap_set(), and free that memory itself.
+// Starts a node, which recovers its state from the disk of `env`.
+//
+// Destroying the node leaks the memory that libraft has allocated. To be able to free this memory,
+// the caller should install its own allocator with raft_heap_set().
 std::unique_ptr<sim::SystemNode> start_node(sim::NodeEnv& env);
 
 }  // namespace tally::libraft

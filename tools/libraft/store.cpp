@@ -28,9 +28,8 @@ Store::Store(sim::NodeEnv& env)
 // Creates the initial state of a new group, as raft_bootstrap() would: term 1, and one log entry
 // that lists the first members.
 //
-// This state is created in memory at every start, and is not written to the files. A simulated
-// crash could interrupt such a write, whereas in a real cluster, an administrator completes it
-// before the nodes start.
+// This state is never written to disk, but is created again at every start. In a real cluster, it
+// is written before the nodes start, so a simulated crash must not be able to damage it.
 void Store::bootstrap() {
   raft_configuration members;
   raft_configuration_init(&members);
@@ -111,8 +110,8 @@ void Store::wait_for_read(Done done) {
 
 void Store::flush() {
   vote_file_.flush();
-  // The library believes that a new term is durable as soon as set_term() returns. So entries that
-  // it appends afterwards must not reach the disk before this term does.
+  // Hold back new log entries while the term and the vote are being written. libraft assumes that a
+  // new term reaches the disk before any entries that it appends afterwards.
   if (!is_writing_vote()) log_file_.flush();
 }
 

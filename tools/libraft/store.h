@@ -1,8 +1,8 @@
 // Store keeps the term, the vote, the log and the snapshot of a libraft node on the simulated disk.
+// It reports a change as complete only after syncing it. Until then, a crash may lose the change.
 //
-// The store reports a change as complete only after the change was synced. A crash may lose all
-// other changes. There are two files: one for the term and the vote, and one for all changes of the
-// log. So a vote need not wait for a slow append, just as in the library's own storage code.
+// As in libraft's own storage code, the term and the vote have a file of their own, so that a vote
+// need not wait for a slow append to the log.
 #pragma once
 
 #include <deque>
@@ -43,8 +43,9 @@ class Store final : private DiskClient {
   void append(std::span<const raft_entry> entries, Done done);
   // Removes the entry at `index` and all entries after it.
   void truncate(raft_index index);
-  // Saves the snapshot, and deletes the log entries that it covers, except for the last `trailing`
-  // of them. If `trailing` is 0, the snapshot comes from the leader, and the whole log is deleted.
+  // Saves the snapshot, and deletes the log entries that it covers, but keeps the last `trailing`
+  // of them. If `trailing` is 0, deletes the whole log. libraft passes 0 for a snapshot that it has
+  // received from the leader.
   void save_snapshot(const raft_snapshot& snapshot, unsigned trailing, Done done);
 
   // Simulates the delay of a disk read, and then calls `done`.
@@ -65,8 +66,8 @@ class Store final : private DiskClient {
   raft_term term_ = 0;
   raft_id vote_ = 0;
   Log log_;
-  // The `done` callbacks of wait_for_read() that are still waiting, oldest first, and the buffer
-  // for their disk reads.
+  // The callbacks of the unfinished wait_for_read() calls, oldest first. read_bytes_ is the buffer
+  // for their simulated reads.
   std::deque<Done> readers_;
   std::string read_bytes_;
 };

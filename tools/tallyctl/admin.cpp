@@ -89,8 +89,8 @@ std::string membership_trouble(const NodeAnswer& answer, const net::Status* lead
                   [&](const net::Member& member) { return member.id() == answer.id.value(); });
   const uint64_t id = answer.id.value();
   if (answer.message.status().role() == "waiting") {
-    // If the waiting node is a member and the leader is connected to it, the node has already been
-    // added and is receiving its data. The user need not do anything.
+    // The node still says that it waits to be added, but the leader has already added it and is
+    // connected to it. So the node is just receiving its data, and the user need not do anything.
     if (is_member && is_connected(*leader, id)) return {};
     const std::string command = members_command_text(printable(leader->group()));
     return is_member
@@ -185,9 +185,9 @@ void print_shot(const ClusterFlags& flags, const Shot& shot) {
              json_string(shot.text), shot.node.value());
 }
 
-// Finds out which nodes need a new snapshot. Returns one Shot for each node, with an empty
-// `outcome` if the node needs one. The other nodes get their final `outcome` here: they either did
-// not answer, or have applied nothing since their last snapshot.
+// Finds out which nodes need a new snapshot, and returns one Shot for each node. If a node needs a
+// snapshot, its `outcome` is left empty. A node is skipped if it has not answered, or has applied
+// nothing since its last snapshot.
 std::vector<Shot> find_what_is_new(const std::vector<NodeAnswer>& answers) {
   std::vector<Shot> shots;
   for (const NodeAnswer& answer : answers) {
@@ -278,9 +278,9 @@ std::string troubles(const net::Status& status) {
             ? "when the limit is reached, no new ones can be created"
             : "no new ones can be created, but existing ones can still change");
   }
-  // Warn when 80 % of the sessions or idempotency keys are in use, so that the administrator has
-  // time to find the cause. The cluster refuses new clients at 90 % of --sessions-max, and new keys
-  // at 95 % of --keys-max, because it keeps the rest in reserve (see core/limits.h).
+  // Warn when 80 % of the sessions or idempotency keys are in use. This gives the administrator
+  // time to act before the cluster refuses new sessions (at 90 %) or new keys (at 95 %). See
+  // core/limits.h.
   if (status.role() == "leader" && 5 * status.sessions() >= 4 * status.sessions_max()) {
     text += fmt::format("node {}: {} of {} sessions are open (--sessions-max): {}\n", status.id(),
                         status.sessions(), status.sessions_max(),
@@ -344,13 +344,12 @@ std::string refused_nodes(const std::vector<NodeAnswer>& answers) {
              answer.message.status().leader() == leader->id();
     });
   };
-  // For each pair of a refused node and a reason: the nodes that refuse its connections for this
-  // reason. They are grouped like this so that each reason is printed only once.
+  // Maps (refused node, reason) to the nodes that refuse it. If several nodes refuse a node for the
+  // same reason, the reason is then printed only once.
   std::map<std::pair<uint64_t, std::string>, std::vector<uint64_t>> refusing;
-  // For each node that takes no part in the group: the healthy nodes whose connections it refuses.
-  // For example, a node that was started with the wrong data directory refuses all others. These
-  // refusals are reported separately, because the user must fix the refusing node, and not the
-  // refused ones.
+  // Maps a node outside the working group to the healthy nodes that it refuses. For example, a node
+  // that was started with the wrong data directory refuses all others. This case gets its own
+  // message, because here the user must fix the node that refuses.
   std::map<uint64_t, std::vector<uint64_t>> refused_by_outsider;
   for (const NodeAnswer& answer : answers) {
     const uint64_t id = answer.id.value();
@@ -518,8 +517,8 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
     const auto answers = ask_status(cluster, std::min(left_until(until), kPollTimeout));
     const net::Status* now = find_leader(answers);
     if (now != nullptr && now->id() != leader->id() && now->term() > leader->term()) {
-      // A new leader was elected. If the user has asked for a certain node (`to`), but another node
-      // has won the election, the command reports that it has failed.
+      // A new leader was elected. This is a success, unless the user has asked for a different
+      // node.
       return {.exit = to == 0 || now->id() == to ? kExitDone : kExitNotApplied,
               .leader = now->id(),
               .term = now->term()};

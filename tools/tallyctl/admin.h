@@ -47,15 +47,16 @@ std::vector<std::string> table_lines(const std::vector<std::vector<std::string>>
                                      const std::set<size_t>& left, size_t width);
 // Returns a size for people, such as "120 MB".
 std::string bytes_text(uint64_t bytes);
-// Returns the state of the leader's replication to `node`: "probe", "pipeline", "snapshot" or
-// "repair". Returns "silent N s" instead if the node has not answered the leader for N seconds.
-// Returns "-" for the leader itself, and if `leader` is null.
+// Returns a short text that says how the leader is replicating its log to `node`:
+// - "probe", "pipeline", "snapshot" or "repair": the current mode of replication.
+// - "silent N s": the node has not answered the leader for N seconds.
+// - "-": `node` is the leader, or `leader` is null.
 std::string replication_of(NodeId node, const net::Status* leader);
 // Returns the problems that a node reports about itself, with one line for each. Returns an empty
 // string if there are none.
 std::string troubles(const net::Status& status);
-// Returns a line for each node that refuses others or is refused by them. The line says why, and
-// what the user can do. Returns an empty string if no node is refused.
+// Returns a report on nodes that refuse each other's connections. Each line gives the reason, and
+// says what the user can do. Returns an empty string if no connection is refused.
 std::string refused_nodes(const std::vector<NodeAnswer>& answers);
 
 }  // namespace tally::tools

@@ -90,26 +90,25 @@ class Bench {
   // Holds the data of one operation in flight, and is then reused for the next one. Each client has
   // options_.pipeline slots, which limits its number of operations in flight.
   struct Slot {
-    // The client number that these operations get in the history file for `tallysim check`. The
-    // checker does not allow a client to continue after an operation with an unknown outcome, so a
-    // new number is used after each such operation.
+    // The client number under which this slot's operations appear in the history file. After an
+    // operation with an unknown outcome, the slot gets a new number, because `tallysim check` does
+    // not allow such a client to continue.
     uint64_t lane = 0;
     uint64_t sequence = 0;
     bool busy = false;
     bool is_get = false;
     Bytes counter;
     int64_t delta = 0;
-    // The time at which the operation should have started. It may really start later, if all
-    // clients are busy. Its latency is measured from `due`, and so includes this wait.
+    // When the operation should have started. The latency is measured from this time, so it
+    // includes any wait for a free client.
     Time due;
   };
   // One client of the benchmark, with its operations in flight.
   struct Load {
     std::unique_ptr<CtlClient> client;
     std::vector<Slot> slots;
-    // The slots whose next operation has not started yet, as positions in `slots`. A slot waits
-    // here if the client is too far ahead of its oldest unanswered request (see begin_held()). Not
-    // used with --rate.
+    // The indexes of the free slots that are waiting to start their next operation (see
+    // begin_held()). Not used with --rate.
     std::vector<size_t> held;
   };
 
@@ -138,27 +137,24 @@ class Bench {
   const Cluster& cluster_;
   const BenchOptions& options_;
   const uint64_t seed_;
-  // The names of all counters begin with this text. By default, it contains a random number, so
-  // that the counters did not exist before. This is important because `tallysim check` assumes that
-  // all counters begin at 0.
+  // The names of all counters begin with this text. `tallysim check` assumes that all counters
+  // begin at 0, so the default prefix contains a random number, which makes the names new.
   const std::string prefix_;
   // The name of the counter, if the benchmark uses only one. It is stored here to avoid creating
   // the same string for each operation.
   const Bytes only_counter_;
   Loop loop_;
   std::deque<Load> loads_;
-  // The free slots of all clients, in the order in which new operations will use them. Each element
-  // is a client and an index into its `slots`. Used only with --rate, when operations start at a
-  // fixed rate.
+  // Used only with --rate: the queue of slots that are free for a new operation. Each element is a
+  // client and an index into its `slots`.
   std::deque<std::pair<Load*, size_t>> idle_;
   Time began_at_;
   Time ends_at_;
   Time progress_at_;
   Time history_flush_at_;
   uint64_t begun_ = 0;
-  // In an open loop, operations should start at a fixed rate. This is the number of operations that
-  // could not start before the end of the benchmark, because all clients already had their maximum
-  // number of operations in flight.
+  // Used only with --rate: the number of operations that were due but never started, because all
+  // clients were busy until the benchmark ended.
   uint64_t not_begun_ = 0;
   bool load_ended_ = false;  // open loop: no more operations are started
   uint64_t next_lane_ = 1;
@@ -239,12 +235,11 @@ Time Bench::due_at(uint64_t number) const {
   return began_at_ + Duration(static_cast<int64_t>(billions / options_.rate));
 }
 
-// With --rate, starts all operations that are due, as far as the clients have room for them.
-// Without --rate, does nothing.
+// Starts the operations that are due according to --rate. Does nothing without --rate.
 //
-// If an operation must wait for room, its latency includes the waiting time. Operations that are
-// still waiting when the benchmark ends are never started. Their number is reported, because their
-// latencies would have been among the highest.
+// If all clients are busy, an operation waits, and this time is part of its latency. Operations
+// that are still waiting when the benchmark ends are counted and reported, because they would have
+// been among the slowest.
 void Bench::begin_due(Time now) {
   if (options_.rate == 0 || load_ended_) return;
   const uint64_t due = due_count(std::min(now, ends_at_));
@@ -282,10 +277,12 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
   }
 }
 
-// Starts the operations that are waiting in `load.held`, as far as the client can accept them.
-// Without --rate, each answer adds one new operation to this list, and it normally starts at once.
-// It has to wait only if an earlier answer is very late, because a client may be at most 63
-// requests ahead of its oldest unanswered one (see kSessionWindow).
+// Starts a new operation in each free slot in `load.held`, as long as the client has room. Used
+// only without --rate.
+//
+// A slot normally starts its next operation at once. It must wait only if an earlier answer is very
+// late, because a client may be at most 63 requests ahead of its oldest unanswered one (see
+// kSessionWindow).
 void Bench::begin_held(Load& load, Time now) {
   while (!load.held.empty() && load.client->has_room() && may_begin(now)) {
     const size_t slot = load.held.back();

@@ -83,8 +83,8 @@ ClientConfig client_config(const ClusterFlags& flags, const Cluster& cluster, ui
   config.seed = seed;
   config.secret = random_bits();
   config.forward = flags.forward;
-  // Retry soon, because a new leader is elected within a few milliseconds when the old leader's
-  // process dies.
+  // Retry soon. When a leader's process dies, the other nodes need only a few milliseconds to elect
+  // a new leader.
   config.backoff = std::chrono::milliseconds(10);
   config.operation_timeout = timeout_of(flags);
   const auto share = config.operation_timeout / static_cast<int64_t>(cluster.nodes.size() + 1);
@@ -131,9 +131,8 @@ void CtlClient::leave() {
 void CtlClient::settle() {
   const Time now = monotonic_now();
   if (now >= client_.due()) {
-    // If an attempt has timed out, close the connections whose handshake is still incomplete. The
-    // requests that were waiting for these connections were never sent, and closing them lets
-    // client_ know this.
+    // If an attempt has timed out, close the connections that are still in their handshake. This
+    // tells client_ that its requests for these connections were never sent.
     if (now >= client_.deadline()) network_.give_up_handshakes();
     client_.wake(now);
   }
@@ -142,9 +141,8 @@ void CtlClient::settle() {
   heard_at_.reset();
 }
 
-// Collects the output of client_: queues its requests for the next network_.flush(), and calls
-// on_done_ for each operation that has ended. on_done_ may start a new operation, so the function
-// repeats this until client_ has no more output.
+// Passes the requests of client_ to the network, and calls on_done_ for each operation that has
+// ended. Repeats this until nothing is left, because on_done_ may start new operations.
 void CtlClient::collect() {
   const Time now = monotonic_now();
   while (!client_.dones().empty() || !client_.sends().empty()) {
@@ -468,9 +466,9 @@ NoLeader why_no_leader(const ClusterFlags& flags, const std::vector<NodeAnswer>&
 
 namespace {
 
-// Returns true if a node has moved and the group does not know it yet: the node answers at the
-// address that `cluster` lists for it, but not at `stored`, its address in the group's list of
-// members.
+// Returns true if a node has moved away from `stored`, the address that the group has recorded for
+// it. This is the case if the node does not answer there, but does answer at its address in
+// `cluster`.
 bool has_moved_from(const PeerAddress& stored, const Cluster& cluster) {
   const auto answers = [&](const PeerAddress& node) {
     Cluster only = cluster;
@@ -497,20 +495,19 @@ Cluster with_new_members(Cluster cluster) {
     if (members.size() > static_cast<int>(kMembersMax)) continue;
     for (const net::Member& member : members) {
       const PeerAddress found{NodeId(member.id()), member.address()};
-      // Skip the member if its address in the answer is invalid or out of date. An empty address is
-      // normal for the group's original members, because the nodes know their addresses only from
-      // --peers.
+      // Skip a member whose address is missing, invalid or out of date. The group's original
+      // members normally have no address in this list, because their addresses come from --peers.
       if (!members_error({found}).empty() || has_moved_from(found, cluster)) continue;
-      // The node `found` is a member of the group. Remove outdated entries from the list: the same
-      // node with an old address, or an earlier node that had the same address.
+      // Before adding this member, remove outdated entries: those with the same id or the same
+      // address.
       std::erase_if(cluster.nodes, [&](const PeerAddress& node) {
         return node.id == found.id || node.address == found.address;
       });
       cluster.nodes.push_back(found);
     }
-    // The list of members has no addresses for the nodes that founded the group. But the status
-    // also lists the connected peers with their addresses. Add those peers that `cluster` does not
-    // know yet.
+    // The list of members has no addresses for the group's original nodes. So also look at the
+    // peers to which the answering node is connected, and add those that are missing from
+    // `cluster`.
     const auto& peers = answer.message.status().peers();
     if (members.empty() || peers.size() > static_cast<int>(kMembersMax)) continue;
     for (const net::Status::Peer& peer : peers) {

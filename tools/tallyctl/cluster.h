@@ -97,19 +97,19 @@ class CtlClient final : private ClientNetworkOwner {
   // Returns an error message with the last problem of each node, such as "node 2 at HOST:PORT:
   // disk_full; node 3 at ...". Returns an empty string if there was no problem.
   std::string troubles() const;
-  // Returns why an operation has failed. After a timeout, returns the last reason that a node gave
-  // for a failed request, if there is one, because that tells the user more than "timeout".
+  // Returns why an operation has failed. If it has timed out, returns the last error that a node
+  // has reported, if any, because that tells the user more than "timeout".
   Reason reason_of(const Client::Done& done) const {
     return done.reason == Reason::kTimedOut ? last_reason_ : done.reason;
   }
-  // Returns true if the last node that refused a request did so because it is not the leader, or
-  // because there has been no leader for a long time.
+  // Returns true if the most recent refusal from a node was "I am not the leader" or "there has
+  // been no leader for a long time".
   bool finds_no_leader() const {
     return last_reason_ == Reason::kNotLeader || last_reason_ == Reason::kNoMajority;
   }
-  // Returns true if a majority of the nodes seems to be down, so that waiting for a read is
-  // useless. The evidence is that at least one node has answered, and that every reachable node
-  // says that it has had no leader for a long time.
+  // Returns true if most nodes seem to be down, so that it is useless to wait for a read. This is
+  // assumed if some nodes answer, and all of these say that they have had no leader for a long
+  // time.
   bool finds_no_majority() const;
   // Returns the node that was the last to answer, or kNoNode if no node has answered.
   NodeId last_node() const { return last_node_; }
@@ -118,13 +118,12 @@ class CtlClient final : private ClientNetworkOwner {
   bool is_refused_by_all() const { return network_.refusal_count() == troubles_.size(); }
   // Returns true if this client has tried to connect to every node, and all attempts have failed.
   bool has_reached_nobody() const;
-  // If this client can reach no node because --peers is missing or contains only unknown host
-  // names, returns an error message. It is then useless to try again. Otherwise, returns an empty
-  // string. `has_peers` is true if the user has specified --peers.
+  // Returns an error message if no node can be reached and the flag --peers is to blame: it is
+  // missing, or all its host names are unknown. Retrying would not help then. Otherwise, returns an
+  // empty string. `has_peers` is true if the user has given --peers.
   std::string peers_error(bool has_peers) const;
-  // Returns true if more than half of the nodes have refused the handshake. The remaining nodes are
-  // too few to execute an operation, even if all of them become reachable. As soon as any node has
-  // accepted a handshake, this function returns false.
+  // Returns true if more than half of the nodes have refused the handshake, and none has accepted
+  // it. The remaining nodes are then too few to execute an operation.
   bool is_refused_by_most() const { return network_.refusal_count() > troubles_.size() / 2; }
 
  private:
@@ -147,14 +146,14 @@ class CtlClient final : private ClientNetworkOwner {
   Client client_;
   ClientNetwork network_;
   OnDone on_done_;
-  // When the first message since the last settle() arrived. Empty if no message has arrived since
-  // then.
+  // The arrival time of the first message since the last call of settle(). Empty if there was no
+  // message.
   std::optional<Time> heard_at_;
   std::vector<Client::Send> sends_;  // used by collect(); kept here to reuse its memory
   std::vector<Client::Done> dones_;  // used by collect(); kept here to reuse its memory
   std::vector<Trouble> troubles_;    // one element for each node of the cluster
-  // The reason that a node gave in the most recent unsuccessful answer. It is kTimedOut until such
-  // an answer arrives.
+  // The reason for the most recent failure that a node has reported. It is kTimedOut if no node has
+  // reported one.
   Reason last_reason_ = Reason::kTimedOut;
   NodeId last_node_ = kNoNode;
 };
@@ -176,14 +175,14 @@ struct NodeAnswer {
   net::NetMessage message;
   // The reason why the node has not answered. Empty if it has answered.
   std::string error;
-  // True if the node has refused the handshake of this client for a lasting reason, such as a wrong
-  // cluster name, and no other node has accepted the client.
+  // True if this node has refused the client, and no other node has accepted it. Only refusals that
+  // a retry would not fix are meant, such as for a wrong cluster name.
   bool refused = false;
   bool timed_out = false;  // the waiting has ended before there was an answer or an error
 };
-// Sends `question` to all nodes, and waits for their answers, but not longer than `timeout`.
-// Returns one NodeAnswer for each node. If the function `enough` is set, it is called for each
-// answer, and the waiting ends when it returns true.
+// Sends `question` to all nodes, and returns one NodeAnswer for each. Waits at most `timeout` for
+// the answers. The optional callback `enough` sees each answer, and can end the wait early by
+// returning true.
 std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage& question,
                                   Duration timeout,
                                   const std::function<bool(const NodeAnswer&)>& enough = {});
@@ -192,9 +191,9 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
 // answered.
 bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers);
 
-// If more than half of the nodes refuse this client and no node accepts it, returns an error
-// message with the reasons of these nodes. Otherwise, returns an empty string. All subcommands
-// treat this case as a usage error.
+// Returns an error message if most nodes refuse this client and none accepts it. The message
+// contains the nodes' reasons, and should be reported as a usage error. Otherwise, returns an empty
+// string.
 std::string refusals(const std::vector<NodeAnswer>& answers);
 
 // How long tallyctl waits for a node when it looks up the current members of the group. Nodes
@@ -212,17 +211,15 @@ Cluster with_new_members(Cluster cluster);
 // Asks all nodes for their status. If the leader says that a node is no longer a member, this node
 // gets the role "removed", whatever it says itself.
 std::vector<NodeAnswer> ask_status(const Cluster& cluster, Duration timeout);
-// Returns true if the leader is connected to the member with the id `node`. The result is false if
-// that node was restarted with a new data directory, because the leader then refuses its
-// connections.
+// Returns true if the leader is connected to the member `node`. A member that was restarted with a
+// new data directory is not connected, because the leader refuses it.
 bool is_connected(const net::Status& leader, uint64_t node);
 // Returns the status of the leader with the highest term. Returns null if no node says that it is
 // the leader.
 const net::Status* find_leader(const std::vector<NodeAnswer>& answers);
 
-// Returns the status of the node that knows the members of the group best: the leader, or, if no
-// node leads, the answering member with the longest log. Returns null if no answering node knows
-// any members.
+// Returns the status of the node that knows best who the members are. This is the leader or, if
+// there is none, the member with the longest log. Returns null if no answer lists any members.
 const net::Status* find_who_knows_members(const std::vector<NodeAnswer>& answers);
 
 // The error message and the exit code of a command that needs the leader, if no leader was found.
@@ -233,9 +230,9 @@ struct NoLeader {
 
 NoLeader why_no_leader(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers);
 
-// Returns the address of a member of the group. `member` itself often contains no address, because
-// the nodes know it from their option --peers. The function then looks in the leader's list of
-// peers, and finally in tallyctl's own --peers. `answers` is the result of ask_status().
+// Returns the address of a member of the group. If `member` itself contains no address, looks in
+// the leader's list of peers, and then in tallyctl's --peers. `answers` is the result of
+// ask_status().
 std::string address_of(const net::Member& member, const std::vector<NodeAnswer>& answers);
 
 void sleep_for(Duration time);

@@ -96,8 +96,8 @@ class CounterWalk {
 
   std::string after_;         // the name of the last counter that was read
   bool is_complete_ = false;  // all pages were read
-  // The counters that were read from the cluster or from the file, and whose removal has not been
-  // started yet.
+  // The counters that are still waiting to be removed. They were read from the cluster or from a
+  // file.
   std::vector<Counter> to_remove_;
   // The names of the counters that are being removed, by the id of the operation.
   std::map<uint64_t, std::string> removing_;
@@ -150,8 +150,8 @@ int CounterWalk::run() {
   return left_some ? kExitNotApplied : kExitDone;
 }
 
-// Starts to remove as many of the queued counters as the client has room for. When all of them are
-// done, asks the cluster for the next page of the list of counters.
+// Starts to remove the queued counters, as many at a time as the client allows. Once they are all
+// done, asks the cluster for the next page of counters.
 void CounterWalk::start_next() {
   if (failure_) return;
   while (!to_remove_.empty() && client_.has_room()) {
@@ -164,12 +164,13 @@ void CounterWalk::start_next() {
 }
 
 // Removes a counter by subtracting its value, because a counter with the value 0 is not stored.
-// Another client may have changed the counter since it was read, and that change must not be lost.
-// So the request sets both its lower and its upper bound to the expected result, and is refused if
-// the value has changed.
+//
+// The request sets the lower and upper bound to the expected result, normally 0. If another client
+// has changed the counter in the meantime, the request is therefore refused, and that change is not
+// lost.
 void CounterWalk::remove(Counter&& counter) {
-  // The lowest 64-bit value, -2^63, takes two steps, because +2^63 does not fit into 64 bits. The
-  // first step adds 2^63 - 1, which leaves -1. on_removed() then queues the counter again.
+  // Removing a counter with the value -2^63 takes two steps, because +2^63 does not fit into 64
+  // bits. The first step brings the counter to -1, and on_removed() then queues it again.
   const bool is_lowest = counter.value == std::numeric_limits<int64_t>::min();
   const int64_t delta = is_lowest ? std::numeric_limits<int64_t>::max() : -counter.value;
   const int64_t rest = counter.value + delta;
@@ -222,11 +223,11 @@ void CounterWalk::on_removed(const Client::Done& done) {
     }
     return;
   }
-  // If another client has changed the counter since we read it, the cluster rejects our removal.
-  // This is expected, so do not report a failure. The rejection has one of two reasons:
+  // It is not a failure if the removal is rejected because another client has changed the counter
+  // in the meantime. This shows up in two ways:
   // - kRefused: The counter has a different value now.
-  // - kRecordsFull: The counter is already gone. We remove a counter by subtracting its value,
-  //   which would now create it again, and the cluster has no room for that.
+  // - kRecordsFull: The counter is already gone. Our subtraction would create it again, and the
+  //   cluster has no room for that.
   const bool has_changed = done.reason == Reason::kRefused || done.reason == Reason::kRecordsFull;
   if (!has_changed && !failure_) failure_ = done;
 }

@@ -54,10 +54,9 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
 // means that there is no majority now. `silent` contains the members that do not answer.
 int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
-  // A voter counts as running unless it is in `silent`. But `silent` may describe an earlier node
-  // with the same id, or the same node at its old address. So a new node (directory_id is not 0)
-  // and a moved node (the address differs) always count as running. This command has just talked to
-  // them.
+  // `silent` lists the members that did not answer before the change. That says nothing about a new
+  // node that reuses such an id (directory_id is not 0), or about a node at a new address. This
+  // command has just talked to those nodes, so they are running.
   const auto is_running = [&](uint64_t id) {
     return !silent.contains(id) || members.at(id).directory_id() != 0 ||
            members.at(id).address() != silent.at(id).address();
@@ -66,9 +65,8 @@ int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
          static_cast<int64_t>(voters.size() / 2 + 1);
 }
 
-// Returns how many more voters may fail during the step from `before` to `after` without stopping
-// the group. During the step, the group needs a majority of the old voters and also a majority of
-// the new ones.
+// Returns how many more voters may fail while the members change from `before` to `after`. During
+// the change, the group needs a majority of both the old and the new voters.
 int64_t spare_count_during(const MemberMap& before, const MemberMap& after,
                            const MemberMap& silent) {
   return std::min(spare_count(before, silent), spare_count(after, silent));
@@ -85,9 +83,9 @@ std::vector<net::Member> moved(const MemberMap& before, const MemberMap& after) 
   return moved;
 }
 
-// Returns the next list of members on the way from `now` to `target`. If `target` has new nodes,
-// the next list only adds them as learners, so that they can get the log before they vote.
-// Otherwise, the next list is `target` itself.
+// Returns the members after one step from `now` towards `target`. New nodes are first added as
+// learners, so that they can get the log before they vote. If there are no new nodes, the step goes
+// straight to `target`.
 MemberMap step_towards(const MemberMap& now, const MemberMap& target) {
   MemberMap with_learners = now;
   for (const auto& [id, member] : target) {
@@ -98,7 +96,7 @@ MemberMap step_towards(const MemberMap& now, const MemberMap& target) {
   return with_learners.size() == now.size() ? target : with_learners;
 }
 
-// Returns `count` as a word in a sentence: "none" instead of 0.
+// Returns `count` as text, but "none" instead of "0".
 std::string none_or(size_t count) { return count == 0 ? "none" : std::to_string(count); }
 
 // Describes the voters, for example "voters 1, 2, 3: a majority is 2, so 1 of them may fail".
@@ -130,8 +128,8 @@ struct Problem {
 // What the next step of a change waits for. If the reason is empty, the step need not wait.
 struct Delay {
   std::string reason;
-  // The progress of the node that must catch up: its log entries plus the snapshot pieces that it
-  // has received. The command keeps waiting as long as this number changes.
+  // How many log entries and snapshot pieces the learner has received so far. As long as this
+  // number changes, the learner is making progress, and the command keeps waiting for it.
   uint64_t received = 0;
 };
 
@@ -141,7 +139,8 @@ class Changer {
       : flags_(flags), cluster_(std::move(cluster)) {}
 
   int run(const MembersChange& change);
-  // Returns the names of the other groups that the process of the leader hosts. Call run() first.
+  // Returns the names of the other groups that run in the same process as the leader. Call run()
+  // first.
   std::vector<std::string> other_groups() const {
     std::vector<std::string> names(leader_.groups().begin(), leader_.groups().end());
     std::erase(names, flags_.group);
@@ -173,9 +172,9 @@ class Changer {
   Cluster cluster_;
   std::vector<NodeAnswer> answers_;  // the newest answer of each node
   net::Status leader_;               // the newest status of the leader
-  // The lists of members that the group should have, in the order in which to install them. Usually
-  // there is only one. Replacing a node by a new node with the same id needs two: first a list
-  // without the old node, and then a list with the new one.
+  // The members that the group should have in the end. This is usually a single list. To replace a
+  // node by a new one with the same id, there are two lists: first the group without the old node,
+  // and then the group with the new one.
   std::vector<MemberMap> targets_;
   std::string told_;
   // True if the leader has refused a change because this client has no permission for it.
@@ -187,8 +186,8 @@ bool Changer::ask_leader() {
   answers_ = ask_status(cluster_, std::min(timeout_of(flags_), kStatusTimeout));
   const net::Status* leader = find_leader(answers_);
   if (leader == nullptr) {
-    // The leader may be a new node that is missing in `cluster_`. So ask the other nodes for the
-    // current members. The next call of this function then asks the new node, too.
+    // The leader may be a new node that is missing from `cluster_`. Look up the current members, so
+    // that the next call of this function asks that node, too.
     cluster_ = with_new_members(cluster_);
     return false;
   }
@@ -196,9 +195,9 @@ bool Changer::ask_leader() {
   return true;
 }
 
-// Asks a node for its status. `text` has the form ID=HOST:PORT, and the function stores both parts
-// in `member`. If the node does not answer yet, waits for a while, because the user may have
-// started it a moment ago. `advice` tells the user how to start the node.
+// Asks the node that `text` names (ID=HOST:PORT) for its status, and stores its id and address in
+// `member`. Keeps trying for a while, because the node may still be starting. If it does not
+// answer, the error message includes `advice` on how to start it.
 Problem Changer::ask_node(const std::string& text, std::string_view advice, net::Member& member,
                           net::Status& status) const {
   Cluster only = cluster_;
@@ -239,8 +238,8 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
   member.set_directory_id(status.new_directory_id());
   const MemberMap now = members_of(leader_);
   if (member.directory_id() != 0) {
-    // The new node accepts only connections from nodes that it knows. So it must know at least one
-    // member, which then tells it about the others.
+    // The new node must already know at least one member, because it refuses connections from
+    // unknown nodes. That member will then tell it about the others.
     const bool knows_member =
         std::any_of(status.peers().begin(), status.peers().end(),
                     [&](const auto& peer) { return now.find(peer.id()) != now.end(); });
@@ -250,8 +249,8 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
                         member.id(), member.address()),
             kExitNotApplied};
   }
-  // The node is not waiting to be added. That is fine if it is already a member with this address,
-  // because an earlier run of this command has then added it.
+  // The node is not waiting to be added. That is fine if an earlier run of this command has already
+  // added it at this address.
   const auto old = now.find(member.id());
   if (old != now.end() && old->second.address() == member.address()) return {};
   return {fmt::format("node {} at {} is not waiting to be added. Start it with an empty data "
@@ -260,9 +259,10 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
           kExitNotApplied};
 }
 
-// Checks whether a member is running at its new address. `text` has the form ID=HOST:PORT. Without
-// this check, a mistyped address would separate the member from the others. If they then have no
-// majority, nobody could correct the address.
+// Checks that a member is really running at its new address. `text` has the form ID=HOST:PORT.
+//
+// A mistyped address would cut the member off. If the group lost its majority as a result, it could
+// not even commit a correction.
 Problem Changer::meet_moved_node(const std::string& text) const {
   net::Member member;
   net::Status status;
@@ -278,16 +278,15 @@ Problem Changer::meet_moved_node(const std::string& text) const {
       kExitNotApplied};
 }
 
-// Returns an error message if the new node `member` has the id of a node that already belongs to
-// the group, but another data directory. Without this check, the command would find the id in the
-// list of members, and would report success without adding the new node.
+// Returns an error message if the group already has a node with the id of `member`, but with a
+// different data directory. Without this check, the command would wrongly conclude that the new
+// node has already been added.
 Problem Changer::disk_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
   if (member.directory_id() == 0 || old == now.end()) return {};
-  // If the leader is already connected to the node at this address, there is no conflict: the user
-  // is repeating a command that has already added the node. The node may still be receiving its
-  // data.
+  // There is no conflict if the leader is already connected to the new node at this address. An
+  // earlier run of this command has then added the node, which may still be receiving its data.
   const bool has_moved =
       !old->second.address().empty() && old->second.address() != member.address();
   if (!has_moved && is_connected(leader_, member.id())) return {};
@@ -298,9 +297,8 @@ Problem Changer::disk_conflict(const net::Member& member) const {
       kExitNotApplied};
 }
 
-// Catches a likely typing mistake: the user asks to replace a healthy node, although another voter
-// is down. Returns an error message in this case, which asks whether the user meant the other
-// voter.
+// Returns an error message if the user wants to replace a healthy node while another voter is down.
+// The user has probably typed the wrong number, and means the voter that is down.
 Problem Changer::mistaken_node(uint64_t replaced) const {
   const MemberMap silent = silent_members();
   const std::vector<uint64_t> down = voters_in(silent);
@@ -392,8 +390,9 @@ Problem Changer::find_targets(const MembersChange& change) {
     members[change.node].set_address(change.address);
   } else {
     const bool is_new = added.directory_id() != 0;
-    // The node to be replaced must normally be a member. But if the new node is a voter already, an
-    // earlier run of this command may have removed the old one, which is not an error.
+    // It is an error to replace a node that is not a member, unless the user is repeating a command
+    // that has already succeeded. We assume that this is the case if the new node is already a
+    // voter.
     const bool is_done = members.contains(added.id()) && members[added.id()].votes();
     if (!is_member() && !is_done && change.node != added.id()) return unknown;
     const Problem problem = is_member() ? mistaken_node(change.node) : Problem();
@@ -410,8 +409,9 @@ Problem Changer::find_targets(const MembersChange& change) {
   return {};
 }
 
-// Returns the members after the next step from `now` to `target`. If a learner must first catch up
-// before it may vote, returns `now`, and says in `delay` how far the learner has got.
+// Returns the members after the next step from `now` towards `target`. If the step must wait
+// because a learner has not caught up yet, returns `now`, and describes the learner's progress in
+// `delay`.
 MemberMap Changer::next_step(const MemberMap& now, const MemberMap& target, Delay& delay) const {
   const net::Status::Peer unknown;
   const MemberMap next = step_towards(now, target);
@@ -595,10 +595,9 @@ std::string Changer::go_to(const MemberMap& target) {
           is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalPatience);
       if (is_final) return why;
     }
-    // A new status text in `why` usually means progress, so restart the timeout. But do not trust
-    // the text while a node is catching up. It then shows the length of the leader's log, which
-    // grows even if that node is stuck. In that case, the check of `received` above restarts the
-    // timeout.
+    // Restart the timeout if the status text `why` has changed, because that shows progress. The
+    // exception is the wait for a learner. The text then contains the length of the leader's log,
+    // which grows even if the learner is stuck.
     if (!waits && why != progress) until = monotonic_now() + timeout_of(flags_);
     progress = why;
     sleep_for(kPollInterval);
@@ -680,8 +679,8 @@ void add_members_verbs(CLI::App& members, MembersChange& change) {
                            "--learners '' removes all learners");
   const std::string list = "Numbers of members, and ID=HOST:PORT for each new node";
   const auto add_list = [&](const std::string& flag, std::optional<std::string>& value) {
-    // Set `value` in a callback. If CLI11 set it directly, `--learners ''` would look as if the
-    // flag had not been given.
+    // Set `value` in a callback, so that an empty list (`--learners ''`) can be told from a missing
+    // flag. CLI11 would otherwise treat both alike.
     set->add_option_function<std::string>(
            flag, [&value](const std::string& text) { value = text; }, list)
         ->type_name("LIST");

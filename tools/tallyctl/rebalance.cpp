@@ -19,8 +19,8 @@ struct Group {
   std::vector<uint64_t> candidates;  // the nodes that could lead
 };
 
-// Returns true if `node` can take over from `leader`. Its priority must be at least as high as the
-// leader's, because it would otherwise hand leadership back.
+// Returns true if `node` can take over from `leader`. A node with a lower priority than the leader
+// does not qualify, because it would hand leadership back.
 bool can_lead(const net::Status& node, const net::Status& leader) {
   return node.role() == "follower" && is_connected(leader, node.id()) && !node.repairing() &&
          !node.disk_full() && node.priority() >= leader.priority();
@@ -66,7 +66,8 @@ class Survey {
   std::set<std::string> silent_;
 };
 
-// Returns how many groups each node leads. Nodes that could lead a group, but lead none, get 0.
+// Returns how many groups each node leads. The result also includes nodes that lead no group but
+// could do so.
 std::map<uint64_t, size_t> count_leaders(const std::vector<Group>& groups) {
   std::map<uint64_t, size_t> counts;
   for (const Group& group : groups) {
@@ -75,9 +76,9 @@ std::map<uint64_t, size_t> count_leaders(const std::vector<Group>& groups) {
   return counts;
 }
 
-// Chooses the future leader of each group, and stores it in Group::planned. Each step moves the
-// leadership of one group from a busy node to a node with little work. The function ends when no
-// step would spread the leaders more evenly.
+// Chooses the future leader of each group, and stores it in Group::planned. Repeatedly moves one
+// group from a node that leads many groups to a node that leads few, until no move makes the
+// numbers more even.
 void plan(std::vector<Group>& groups) {
   std::map<uint64_t, size_t> counts = count_leaders(groups);
   for (;;) {

@@ -167,8 +167,8 @@ std::string Survivor::remove_others() {
   const Member self{.id = identity_.node_id,
                     .directory_id = identity_.directory_id,
                     .address = members_.find(identity_.node_id)->address};
-  // Update the file named NODE before writing to the log. If this program is interrupted between
-  // the two steps, the log still lists the old members, and the command can be repeated.
+  // Update the file named NODE first, and the log last. If this program is interrupted in between,
+  // the log still lists the old members, so the user can simply repeat the command.
   std::string error = node_file_.leave_others(self, members_.all());
   if (!error.empty()) return error;
 
@@ -185,11 +185,11 @@ std::string Survivor::remove_others() {
   return error_;
 }
 
-// Checks whether the unsafe recovery is really necessary, by asking the other voters whether they
-// are running. If they and this node form a majority, returns an error message, because the group
-// can then continue without losing any data. Otherwise, returns an empty string.
+// Returns an error message if the running voters, together with this node, still form a majority.
+// The unsafe recovery is then not needed, because the group can continue without losing data.
+// Otherwise, returns an empty string.
 //
-// The addresses of the other nodes come from this node's log and from `flags`.
+// The addresses of the other voters come from this node's log and from `flags`.
 std::string find_majority(const Survivor& survivor, ClusterFlags flags) {
   flags.cluster = survivor.node_file().cluster();
   flags.group = survivor.node_file().group();
@@ -212,8 +212,8 @@ std::string find_majority(const Survivor& survivor, ClusterFlags flags) {
   std::vector<NodeId> with_self{self};
   for (const NodeAnswer& answer : ask_status(nodes, std::chrono::milliseconds(1000))) {
     const std::string& role = answer.message.status().role();
-    // Do not count nodes that cannot vote in the old group. A node that waits to be added has lost
-    // its old data, and a removed node no longer belongs to the group.
+    // Only nodes that can still vote help to form a majority. A "waiting" node has lost its data,
+    // and a "removed" node has left the group.
     if (answer.error.empty() && role != "waiting" && role != "removed") {
       running.push_back(answer.id.value());
       with_self.push_back(answer.id);
@@ -275,8 +275,8 @@ void print_done(const std::string& group, uint64_t self, const std::vector<uint6
 int unsafe_recover(const ClusterFlags& cluster, const UnsafeRecoverFlags& flags) {
   Survivor survivor;
   std::string error = survivor.open(find_group_directory(flags.directory, cluster.group));
-  // The exit code to use if an error occurs. Every data directory contains a file named NODE. If
-  // that file is missing, the user has given the wrong directory, which is a usage error.
+  // Choose the exit code for errors. Every data directory contains a file named NODE. If it is
+  // missing, the user has given the wrong directory, which is a usage error.
   const int exit = survivor.node_file().exists() ? kExitNotApplied : kExitUsage;
   if (error.empty()) error = find_majority(survivor, cluster);
   const EntryMark last = survivor.last();

@@ -52,9 +52,8 @@ void on_end(int signal) {
   std::raise(signal);
 }
 
-// This signal says that the size of the window has changed. The handler itself has nothing to do.
-// But because there is a handler, the signal interrupts poll() in wait_until(), and the screen is
-// drawn again in its new size.
+// Handles the signal that the window was resized. The handler is empty, because its only purpose is
+// to interrupt poll() in wait_until(). The screen is then redrawn in its new size.
 void on_resize(int /*signal*/) {}
 
 // Switches the terminal to its alternate screen, unless it is already there. Must be called before
@@ -153,10 +152,11 @@ using Buckets = std::array<uint64_t, LatencyHistogram::kBucketCount>;
 // Remembers the answers of the nodes, and finds out what has changed since the previous ones.
 class Watch {
  public:
-  // Adds the newest answers of all nodes, and compares them with the previous ones. `asked_at` is
-  // the time at which the nodes were asked. Rates are computed from this time, and not from the
-  // time of the last answer, which a single slow node can delay. Returns true if the members of the
-  // group have changed.
+  // Adds the newest answers of all nodes, and compares them with the previous ones. Returns true if
+  // the members of the group have changed.
+  //
+  // `asked_at` is when the nodes were asked. Rates are computed from this time, so that a slow
+  // answer does not distort them.
   bool add(std::vector<NodeAnswer> answers, Time asked_at);
   // Returns lines for a screen of this size.
   std::vector<Line> screen(const TerminalSize& size) const;
@@ -171,8 +171,8 @@ class Watch {
   void compare(const NodeAnswer& answer, const NodeAnswer& before);
   void compare_leaders(const net::Status* leader, const net::Status* before);
   void count(const net::Status& status, const net::Status& before, Buckets& increments) const;
-  // Converts `count` into a rate per second. `count` is the number of events between the last two
-  // times at which the nodes were asked.
+  // Returns the rate per second for `count` events that have happened between the last two polls of
+  // the nodes.
   uint64_t per_second(uint64_t count) const {
     return count * 1000 / static_cast<uint64_t>(std::max<int64_t>(elapsed_ / milliseconds(1), 1));
   }
@@ -224,8 +224,8 @@ void Watch::compare_leaders(const net::Status* leader, const net::Status* before
     return;
   }
   if (before != nullptr && before->term() == leader->term()) return;
-  // Report an election only if the term has increased. Otherwise, this is the old leader, which has
-  // merely not answered for a while.
+  // Report an election only if the term has increased. If it has not, the old leader was just
+  // unreachable for a while.
   const bool is_new = !previous_.empty() && leader->term() > leader_term_;
   leader_term_ = leader->term();
   happened(fmt::format("node {} {} in term {}", leader->id(),

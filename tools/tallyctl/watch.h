@@ -5,9 +5,11 @@
 
 namespace tally::tools {
 
-// On a terminal, draws a full screen. Otherwise, prints one line per second and one for each event.
-// Returns only if the output cannot be written any more, or if the first attempt to reach the
-// cluster shows that a flag is wrong, such as --peers or --cluster.
+// Shows the state of the cluster until the user interrupts the program. On a terminal, it fills the
+// screen. Otherwise, it prints one line per second and one for each event.
+//
+// Returns only if the output cannot be written, or if a flag such as --peers or --cluster turns out
+// to be wrong at the start.
 int watch_command(const ClusterFlags& flags, Cluster cluster);
 
 }  // namespace tally::tools

@@ -128,12 +128,10 @@ class Progress {
   bool shown_ = false;
 };
 
-// Reads a history from a file descriptor, and parses it block by block while it arrives. A block
-// always ends at the end of a line.
+// Reads a history from a file descriptor, and parses it while it arrives, in blocks of whole lines.
 //
-// The whole text is kept for error messages. If a block cannot be parsed, or if lines from
-// different blocks contradict each other, the text is parsed again as a whole. This second pass
-// finds the number of the bad line.
+// The whole text is also kept in memory. If the history turns out to be invalid, it is parsed again
+// from the beginning, so that the error message can give the number of the bad line.
 class HistoryInput {
  public:
   HistoryInput(int descriptor, std::string name, uint64_t input_bytes)
@@ -179,8 +177,7 @@ class HistoryInput {
   bool parse_block(bool at_end, History& history) {
     const std::string_view rest = std::string_view(text_).substr(parsed_bytes_);
     const size_t last = at_end ? std::string_view::npos : rest.rfind('\n');
-    // `last` is the position of the last line break. If there is none, `last` is npos, so last + 1
-    // is 0, and the block is empty.
+    // If there is no line break yet, the block is empty, because npos + 1 is 0.
     const std::string_view block = at_end ? rest : rest.substr(0, last + 1);
     std::string unused;
     if (!sim::parse_history(block, name_, block_, unused)) return false;

@@ -31,9 +31,12 @@ struct CheckFlags {
 // REQUIRES: `flags` outlives `app`.
 CLI::App& add_check_command(CLI::App& app, CheckFlags& flags);
 
-// Reads the history, checks it, and prints the verdict. Returns the exit code: 0 if the history is
-// linearizable, 1 if it is not, 2 if the file cannot be read or contains an invalid line, 3 if the
-// HTML file cannot be written or there is not enough memory, and 4 if the checker could not decide.
+// Reads the history, checks it, and prints the verdict. Returns the exit code:
+// - 0: The history is linearizable.
+// - 1: The history is not linearizable.
+// - 2: The file cannot be read, or contains an invalid line.
+// - 3: The HTML file cannot be written, or there is not enough memory.
+// - 4: The checker could not decide.
 int check_command(const CheckFlags& flags);
 
 }  // namespace tally::tools

@@ -81,9 +81,9 @@ CrashReports::~CrashReports() { stop_reporting(); }
 
 }  // namespace tally::tools
 
-// Replaces the C library's function that a failed assert() calls, so that the run's failure names
-// the file, the line and the condition. The original function ends in abort(), from which the
-// simulator could not tell which assertion has failed.
+// Replaces the function of the C library that a failed assert() calls. This version reports the
+// file, the line and the condition as the failure of the run. With the original, the simulator
+// would see only an abort().
 extern "C" void __assert_fail(const char* condition, const char* file, unsigned line,
                               const char* /*function*/) noexcept {
   tally::tools::stop_reporting();

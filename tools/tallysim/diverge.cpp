@@ -26,8 +26,8 @@ struct Step {
   std::string text;
 };
 
-// The parsed output of `tallysim run --trail`. Each step has a hash of the run up to one event. If
-// the program has failed, `error` says why.
+// The parsed output of `tallysim run --trail`, with one Step for each line. If the program has
+// failed, `error` says why.
 struct Trail {
   std::string error;
   std::vector<Step> steps;
@@ -81,9 +81,8 @@ std::string output_of(const std::vector<std::string>& arguments, std::string& ou
                      WIFEXITED(status) ? fmt::format("exit code {}", code) : "a signal");
 }
 
-// Lets `program` execute the run, and returns the hashes that it prints along the way. There is a
-// hash after each event from `first` to `last`. Outside this range, there is one only at each
-// checkpoint.
+// Lets `program` simulate the run, and returns the hashes that it prints along the way. It prints a
+// hash after every event from `first` to `last`, and only now and then outside this range.
 Trail trail_of(const std::string& program, const DivergeOptions& options, uint64_t first,
                uint64_t last) {
   std::vector<std::string> arguments = {std::filesystem::absolute(program).string(), "run"};
@@ -105,9 +104,9 @@ Trail trail_of(const std::string& program, const DivergeOptions& options, uint64
   return trail;
 }
 
-// Returns the position of the first step at which the two runs differ. The digest of a step is a
-// hash of everything that has happened up to that step. Once two runs have differed, their digests
-// never match again, so a binary search finds the first difference.
+// Returns the position of the first step at which the two runs differ. A binary search works here,
+// because each step has a hash of the whole run so far. Once the hashes differ, they never match
+// again.
 size_t first_difference(const std::vector<Step>& a, const std::vector<Step>& b) {
   size_t same = 0;
   size_t different = std::min(a.size(), b.size());

@@ -24,18 +24,20 @@ int usage_error(const std::string& message);
 // Parses a seed in decimal notation. Returns false if `text` is not a number from 0 to kSeedMax.
 bool parse_seed(std::string_view text, uint64_t& seed);
 
-// The content of a file that describes a run. This is either a scenario file, or a capsule, which
-// is the record of a failing run.
+// A run as it was loaded from a file: either from a scenario file, or from a capsule file, in which
+// the simulator has saved a failed run.
 struct Loaded {
   sim::Scenario scenario;
   sim::TextPlaces places;               // the position in the file of each part of the scenario
   std::optional<sim::Capsule> capsule;  // set only if the file is a capsule
 };
 
-// Loads a scenario, or the file in which a failed run was saved (a capsule). `name_or_file` is a
-// path, or the name of a scenario in the directory scenarios/. If it is empty, the default scenario
-// is loaded, in which all parameters and faults are random. Returns an empty string on success, and
-// otherwise an error message.
+// Loads a scenario or a saved run. `name_or_file` is one of:
+// - the path of a scenario file or a capsule file,
+// - the name of a scenario in the directory scenarios/,
+// - empty, for the default scenario, in which all parameters and faults are random.
+//
+// Returns an empty string on success, and otherwise an error message.
 std::string load(const std::string& name_or_file, Loaded& loaded);
 
 // Creates the description of a run from the loaded scenario, the seed, and the --set options in

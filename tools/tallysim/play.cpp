@@ -49,8 +49,8 @@ constexpr uint64_t kRunWallNsMax = 60'000'000'000;
 // The debugger keeps at most this many runs, and each change by the user adds one. At the limit,
 // the user must restart the debugger.
 constexpr size_t kRunCountMax = 1000;
-// How much time odds() spends on one request from the web page. During this time, it repeats a run
-// with different random numbers, to estimate how likely the run's failure is.
+// odds() estimates how likely a failure is, by repeating a run with different random numbers. It
+// spends this much time on each request from the web page.
 constexpr auto kOddsTime = std::chrono::milliseconds(400);
 
 std::string json_of(const google::protobuf::Message& message) {
@@ -99,7 +99,8 @@ class Debugger {
   struct Run {
     sim::RunSpec spec;
     std::string title;
-    // If the user created this run by changing an earlier run, the number of the earlier run.
+    // The number of the run that the user has changed to create this one. Empty if there is no such
+    // run.
     std::optional<size_t> before;
   };
 
@@ -155,9 +156,9 @@ class Debugger {
   //   faults        [is it on, its description, the fault as a message of type Fault]: the faults
   //                 of this run, and those that the user has switched off
   std::string controls_json(size_t number) const {
-    // Collect the faults that the page shows, by their ids. The bool says whether a fault is
-    // switched on. It is true for the faults of this run, and false for those that an earlier run
-    // had, but that the user has since switched off.
+    // Collect the faults that the page shows, as a map from id to (is switched on, fault). The
+    // faults of this run are switched on. Faults that only its earlier versions had are shown as
+    // switched off.
     std::map<int64_t, std::pair<bool, const sim::Fault*>> faults;
     for (std::optional<size_t> run = number; run; run = runs_[*run].before) {
       for (const sim::Fault& fault : runs_[*run].spec.plan) {
@@ -180,8 +181,8 @@ class Debugger {
                        json_of(scenario), rows);
   }
 
-  // Adds the run that `body` describes in JSON. If the user created it by changing an earlier run,
-  // `before` is the number of the earlier run.
+  // Adds a new run, which `body` describes in JSON. `before` is the number of the run that the user
+  // has changed to create it, if any.
   WebAnswer add(std::optional<size_t> before, const std::string& body) {
     if (runs_.size() == kRunCountMax) {
       return refused(
@@ -203,12 +204,12 @@ class Debugger {
     return json(200, fmt::format(R"({{"run":{}}})", runs_.size() - 1));
   }
 
-  // Estimates how likely run `number` is to fail once it has reached the simulated time `at_us`.
-  // Repeats the run as often as possible within kOddsTime, each time with new random numbers after
-  // `at_us`. Returns how many repetitions there were, and how many failed like the original run.
+  // Estimates how likely run `number` is to fail after the simulated time `at_us`. Repeats the run
+  // for kOddsTime, each time with new random numbers from `at_us` on. Returns the number of
+  // repetitions, and how many of them failed like the original.
   //
-  // The web page can ask again for a better estimate. It then passes the number of earlier
-  // repetitions as `first`, so that the new ones use other seeds.
+  // To improve the estimate, the web page can ask again. It then sets `first` to the number of
+  // repetitions so far, so that no seed is used twice.
   WebAnswer odds(size_t number, const std::string& body) const {
     simdjson::dom::parser parser;
     simdjson::dom::element wanted;
@@ -226,8 +227,8 @@ class Debugger {
     uint64_t failed_count = 0;
     do {
       ++count;
-      // From `at_us` on, the run continues with a new seed. The run's own seed would only repeat
-      // the same run, but it is never chosen, because `count` is at least 1.
+      // From `at_us` on, the run continues with a new seed. It always differs from the original
+      // seed, because `count` is at least 1.
       spec.redraw = {sim::VirtualTime(std::chrono::microseconds(at_us)), spec.seed + first + count};
       const sim::SeedReport report = run_in_child(spec, kRunWallNsMax);
       if (report.verdict() == "violation" && sim::fingerprint(report) == failure) ++failed_count;

@@ -118,11 +118,11 @@ int prepare(const RunOptions& options, Loaded& loaded, RunSpec& spec) {
   return kExitOk;
 }
 
-// Records a description of each event of a replay. If the replay differs from the original run, the
-// user can then be shown the first event that differs.
+// Records a description of each event of a replay, so that the user can be shown the first event
+// that differs from the original run.
 //
-// Recording stops after Digest::kMarkCountMax events. The saved run has no hashes of single events
-// beyond that point, so a later difference cannot be traced to one event anyway.
+// Only the first Digest::kMarkCountMax events are recorded, because only these can be compared one
+// by one with the saved run.
 class EventTexts {
  public:
   explicit EventTexts(RunSpec& spec) : file_(open_memstream(&text_, &size_)) {
@@ -210,9 +210,8 @@ int replay_exit_code(ReplayOutcome outcome) {
   return kExitEnvironment;
 }
 
-// Describes the first event at which a replay differs from the original run. The text shows only
-// the event of the replay. It cannot show the original event, because the capsule file stores only
-// hashes of the original events.
+// Describes the first event at which a replay differs from the original run. Only the replay's
+// version of the event is shown, because the original run was saved only as hashes.
 std::string parting_text(const sim::Parting& parting, const sim::Capsule& capsule,
                          const RunResult& result, EventTexts& events, const std::string& path) {
   const std::string run = "--scenario " + shell_word(path);

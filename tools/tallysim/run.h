@@ -22,9 +22,9 @@ struct RunOptions {
   TraceFilter trace_filter;  // which lines of the trace to print; any filter turns the trace on
   std::string history;       // if not empty, write the history of client operations to this file
   std::string emit_plan;     // if not empty, write a scenario with all random choices to this file
-  // If true, print a hash of everything that has happened so far (a digest) at checkpoints during
-  // the run. Comparing the digests of two runs shows where the runs begin to differ. From event
-  // trail_first to event trail_last, a digest is printed after every event.
+  // If true, the run regularly prints a hash of everything that has happened so far. Comparing
+  // these hashes shows where two runs begin to differ. From event trail_first to event trail_last,
+  // it prints a hash after every event.
   bool trail = false;
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
@@ -33,8 +33,8 @@ struct RunOptions {
 
 // Returns the seed from the options. If they have none, returns the seed of the scenario, or 1.
 uint64_t seed_of(const RunOptions& options, const sim::Scenario& scenario);
-// Returns a title of the run for people. If the scenario file says in words what happens in the
-// run, this text is the title.
+// Returns a title for the run: the scenario's own description if it has one, and otherwise a text
+// such as "a random run".
 std::string name_of(const RunOptions& options, const sim::Scenario& scenario);
 
 // A callback that shows the result of a run to the user, and returns the exit code. It is called

@@ -48,9 +48,8 @@ std::string seeds_of_commit(std::string_view text, size_t plus, SeedRange& range
     return fmt::format(
         "--seeds {}: give ID+COUNT with a commit's 7 to 40 hexadecimal digits, or `commit`", text);
   }
-  // The first seed is a 40-bit hash of the commit ID, multiplied by 4096. This spreads the commits
-  // so widely that their seeds almost never overlap. The first seed is below 2^52, so even the
-  // largest range does not exceed kSeedMax.
+  // Compute the first seed from a hash of the commit ID, so that different commits almost never
+  // share seeds. The shifts keep it below 2^52, so that even the largest range ends below kSeedMax.
   range.first = (XXH3_64bits(id.data(), kIdDigits) >> 24) << 12;
   range.last = range.first + count - 1;
   return {};
@@ -92,9 +91,9 @@ std::string read_slurm(SlurmTask& task, bool& is_set) {
 // Determines which part of a sweep this task of a Slurm job array must run: part `index` of
 // `count`.
 //
-// If the user has given `count`, task 3 simply runs part 3. Otherwise, `count` is the size of the
-// array. The user's number is preferred because it stays right when a single task is submitted
-// again. Slurm then reports an array of size 1.
+// `count` is the size of the array, unless the user has given it. The user needs this to submit a
+// single task again, because Slurm then reports an array of size 1. If the user has given `count`,
+// task N simply runs part N.
 std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& count) {
   if (count > 0) {
     index = task.id;

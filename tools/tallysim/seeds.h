@@ -13,10 +13,12 @@ struct SeedRange {
   uint64_t last = 0;  // the range includes this seed
 };
 
-// Parses the seeds of a sweep, in the form "A..B" or "ID+COUNT". ID is a commit, given as 7 to 40
-// hexadecimal digits. It can also be the word `commit`, which means the commit from which this
-// program was built. Each commit gets its own seeds, and these are always the same for the same
-// commit. Returns an empty string on success, and otherwise an error message.
+// Parses the seeds of a sweep. `text` has one of two forms:
+// - "A..B": the seeds from A to B.
+// - "ID+COUNT": COUNT seeds that are computed from a git commit. ID is 7 to 40 hexadecimal digits,
+//   or the word `commit` for the commit from which this program was built.
+//
+// Returns an empty string on success, and otherwise an error message.
 std::string parse_seeds(const std::string& text, SeedRange& range);
 
 // Selects one part of a sweep that is divided among several jobs. Reduces `range` to the part that

@@ -67,8 +67,8 @@ void on_interrupt(int) { interrupted = 1; }
     shared.running[worker].store(seed);
     sim::RunSpec spec;
     const std::string error = sim::make_run_spec(options.scenario, seed, options.assignments, spec);
-    // The user's options may conflict with the random parameters of this seed. The check before the
-    // sweep can miss such a conflict, because it tries only the first seed.
+    // The user's options may conflict with the random parameters of this seed. This cannot be ruled
+    // out in advance, because only the first seed is checked before the sweep starts.
     if (!error.empty()) {
       SeedReport report;
       report.set_seed(static_cast<int64_t>(seed));
@@ -78,8 +78,8 @@ void on_interrupt(int) { interrupted = 1; }
       shared.running[worker].store(kNoSeed);
       continue;
     }
-    // If a node is in an endless loop, this timer ends the process, and the sweep reports the seed.
-    // The timer counts processor time, and allows 50 times as much as the longest normal run needs.
+    // This timer ends the process if a node is stuck in an endless loop. The sweep then reports the
+    // seed. The limit is 50 times the CPU time of the longest normal run.
     const itimerval limit{{}, {5 + spec.params.event_count_max() / 20'000, 0}};
     setitimer(ITIMER_VIRTUAL, &limit, nullptr);
     write_report(pipe_fd, run_reported(options.scenario, spec));
@@ -262,8 +262,9 @@ class Sweep {
     return run_command_line(seed, options_.scenario_name, options_.assignments);
   }
 
-  // Prints a line of JSON if the user has given --json. With or without that flag, the line is also
-  // kept for the file sweep.json in the output directory, which `tallysim report --sweep` reads.
+  // Outputs one line of JSON. The line is printed if the user has given --json. If there is an
+  // output directory, the line is also kept for the file sweep.json, which `tallysim report
+  // --sweep` reads.
   void tell_programs(const std::string& line) {
     if (options_.json) fmt::print("{}", line);
     if (!options_.out_directory.empty()) record_ += line;
@@ -330,14 +331,13 @@ class Sweep {
     progress_shown_ = false;
   }
 
-  // Returns how often each kind of event has occurred in the sweep, by its name, so that the user
-  // notices what was never tested. This covers the events that nodes report, faults, damage to
-  // messages and disks, and the outcomes of membership changes.
+  // Returns how often each kind of event has occurred in the sweep. A count of 0 shows the user
+  // what was never tested. The events include reports of the nodes, injected faults and membership
+  // changes.
   std::map<std::string, uint64_t> seen() const {
     std::map<std::string, uint64_t> all;
     for (size_t i = 0; i < kNoteCount; ++i) {
-      // Skip the kinds of events that must never occur, so that they are not listed as untested. If
-      // a node does report one, its run ends with a violation.
+      // Skip events that occur only if there is a bug. They must not be listed as untested.
       if (is_impossible(static_cast<NoteKind>(i))) continue;
       const auto count = notes_.find(static_cast<int>(i));
       all[std::string(kNoteNames[i])] = count == notes_.end() ? 0 : count->second;
@@ -345,8 +345,8 @@ class Sweep {
     for (int kind = sim::FaultKind_MIN; kind <= sim::FaultKind_MAX; ++kind) {
       const auto found = faults_.find(kind);
       const uint64_t count = found == faults_.end() ? 0 : found->second;
-      // The kinds after kLastDrawnKind occur only in scenario files, and never at random. So do not
-      // list them as untested.
+      // Faults after kLastDrawnKind are never chosen at random, but occur only if a scenario asks
+      // for them. So do not list them as untested.
       if (count == 0 && kind > sim::kLastDrawnKind) continue;
       all["fault_" + sim::fault_name(static_cast<sim::FaultKind>(kind))] = count;
     }
@@ -369,9 +369,9 @@ class Sweep {
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
     if (system == nullptr) return;
     std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // Put back the events in kGeneralNotes if this system can produce them. It can if its nodes
-    // report their status, because the simulator derives these events from the status. A single
-    // "committed" event proves that the nodes do report it.
+    // If the nodes report their status, the simulator can detect the events in kGeneralNotes. So
+    // list these events even if their count is 0. Any "committed" event shows that the nodes do
+    // report their status.
     if (counts.contains("committed")) {
       for (const NoteKind note : sim::kGeneralNotes) {
         counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);
@@ -457,8 +457,8 @@ class Sweep {
   sim::DiskLosses losses_;
   sim::MemberChanges changes_;
   std::vector<uint64_t> events_;
-  // The failed seeds, grouped by the kind of failure for the summary. The map's key is the result
-  // of fingerprint(), which names the oracle and the broken rule.
+  // The failed seeds, grouped by the kind of failure. The kind is the result of fingerprint(),
+  // which names the check that has failed.
   std::map<std::string, std::vector<uint64_t>> kinds_;
   std::map<int, uint64_t> notes_;
   std::map<int, uint64_t> faults_;

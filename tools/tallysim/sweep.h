@@ -16,17 +16,16 @@ namespace tally::tools {
 struct SweepOptions {
   uint64_t first_seed = 0;
   uint64_t last_seed = 0;  // the sweep includes this seed
-  // A sweep can be divided into parts. first_seed and last_seed then describe only this part, and
-  // these two fields describe the whole sweep, for the summary. If the sweep is not divided, both
-  // ranges are the same.
+  // The first and last seed of the whole sweep, for the summary. They differ from first_seed and
+  // last_seed only if this job runs just one part of a larger sweep.
   uint64_t whole_first_seed = 0;
   uint64_t whole_last_seed = 0;
   std::string shard;  // the part of a divided sweep, such as "3/8"; empty if not divided
   unsigned jobs = 1;
   uint64_t wall_ns_max = 0;  // stop after this much real time; 0 means no limit
-  // The directory for the sweep's output files. If it is empty, no files are written. Each failed
-  // run gets a capsule file there, with which the run can be repeated. One more file contains the
-  // sweep's JSON output, even if `json` is false.
+  // The directory for the sweep's output files. The sweep saves each failed run there, so that it
+  // can be repeated. It also writes its JSON output there, even if `json` is false. If this is
+  // empty, no files are written.
   std::string out_directory;
   bool json = false;
   bool stop_at_first = false;  // stop at the first violation

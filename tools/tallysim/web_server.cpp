@@ -39,8 +39,8 @@ std::string refusal(const Server& server, evhttp_request* request) {
   if (!is_own_host) {
     return fmt::format("This server answers only requests to {}:{}.", kLoopback, server.port);
   }
-  // The header Origin must name this server. Only a GET request may lack the header, because
-  // browsers leave it out when the debugger's own page sends a GET request.
+  // The Origin header must name this server. A GET request may also have no Origin, because
+  // browsers omit the header when a page fetches from its own server.
   const bool is_post = evhttp_request_get_command(request) == EVHTTP_REQ_POST;
   const std::string origin = header(request, "Origin");
   if ((is_post || !origin.empty()) && origin != "http://" + host) {
@@ -65,7 +65,7 @@ void on_request(evhttp_request* request, void* context) {
   }
   evkeyvalq* headers = evhttp_request_get_output_headers(request);
   evhttp_add_header(headers, "Content-Type", answer.type.c_str());
-  // Pages of strangers must neither embed the debugger nor read its answers.
+  // Do not let other websites embed the debugger or read its answers.
   evhttp_add_header(headers, "Content-Security-Policy", "frame-ancestors 'none'");
   evhttp_add_header(headers, "Cross-Origin-Resource-Policy", "same-origin");
   evhttp_add_header(headers, "X-Content-Type-Options", "nosniff");

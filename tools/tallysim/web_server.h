@@ -1,11 +1,10 @@
-// The web server of `tallysim play`, for one person on this computer. It uses libevent, which
-// understands HTTP and handles slow connections.
+// The web server of `tallysim play`, for one user on this computer. It uses libevent for HTTP.
 //
-// The server listens only on the loopback address. But the person's browser may also have pages of
-// strangers open, and these can send requests to any address. So the server refuses
-// - requests to another host name, which a stranger could have directed to this address;
-// - requests whose header Origin names another site;
-// - POST requests that do not contain JSON, or that have no header Origin.
+// The server listens only on the loopback address. But other websites that are open in the user's
+// browser can still send requests to it. To keep them out, the server refuses:
+// - requests whose Host header is not this server's address,
+// - requests whose Origin header names another site,
+// - POST requests that have no Origin header, or do not contain JSON.
 #pragma once
 
 #include <cstdint>

@@ -81,8 +81,8 @@ void note(const std::string& line, const std::string& bytes) {
   ++note_count;
 }
 
-// Records that a file is about to be changed, together with the `length` bytes at `offset` that the
-// change will destroy. Call this before the change. `kind` is W for a write or T for a truncation.
+// Saves the `length` bytes at `offset` of a file, so that a change to them can be undone later.
+// Call this before the change. `kind` is W for a write, or T for a truncation.
 void note_content(char kind, int fd, unsigned long offset, unsigned long length) {
   struct stat status {};
   if (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode)) return;
@@ -95,8 +95,8 @@ void note_content(char kind, int fd, unsigned long offset, unsigned long length)
   note(line, before);
 }
 
-// Creates a second name for the file `name`, so that its content is not lost when it is removed or
-// replaced. Returns the second name, or "-" if there is no such file.
+// Creates a hard link to the file `name`, so that the file can be restored after it is removed or
+// replaced. Returns the name of the link, or "-" if there is no such file.
 std::string keep(int directory, const char* name) {
   const std::string kept = ".kept-" + std::to_string(getpid()) + "-" + std::to_string(++kept_count);
   return linkat(directory, name, directory, kept.c_str(), 0) == 0 ? kept : "-";
@@ -130,8 +130,8 @@ void wait_while_the_disk_hangs() {
   while (access(sign.c_str(), F_OK) == 0) usleep(5000);
 }
 
-// Syncs a file or a directory, and records the sync. The record covers only the writes that were
-// recorded before the sync began.
+// Syncs a file or a directory, and records which writes are now durable. These are only the writes
+// that were made before the sync began.
 int synced(int fd, const char* function) {
   if (lies()) return 0;
   wait_while_the_disk_hangs();
@@ -210,7 +210,8 @@ int renameat(int from_directory, const char* from, int to_directory, const char*
   return static_cast<int>(result);
 }
 
-// REQUIRES: both names are in the same directory, because the directory in `to` is ignored.
+// REQUIRES: `from` and `to` are in the same directory. This replacement for rename() cannot move a
+// file to another directory.
 int rename(const char* from, const char* to) {
   const std::string path = from;
   const size_t slash = path.rfind('/');
