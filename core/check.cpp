@@ -22,7 +22,7 @@ CheckHandler set_check_handler(CheckHandler handler) {
   return before;
 }
 
-void check_failed(const char* file, int line, const char* condition, const std::string& message) {
+void check_failed(const char* file, int line, const char* condition, std::string_view message) {
   current_handler(fmt::format("{}:{}: CHECK({}) failed{}{}", file, line, condition,
                               message.empty() ? "" : ": ", message));
   std::abort();  // the handler has returned, which it must not do

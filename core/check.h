@@ -11,6 +11,8 @@
 #include <fmt/format.h>
 
 #include <string>
+#include <string_view>
+#include <utility>
 
 namespace tally {
 
@@ -22,17 +24,27 @@ using CheckHandler = void (*)(const std::string& message);
 // previous function.
 CheckHandler set_check_handler(CheckHandler handler);
 
-// The macro CHECK calls this function when its condition is false. Other code should use the macro.
-[[noreturn]] void check_failed(const char* file, int line, const char* condition,
-                               const std::string& message);
+// The macro CHECK calls these functions when its condition is false. Other code should use the
+// macro.
+[[noreturn, gnu::cold]] void check_failed(const char* file, int line, const char* condition,
+                                          std::string_view message = {});
+
+// The message is formatted here and not in the macro. This keeps functions with a CHECK small, so
+// that the compiler can inline them.
+template <class First, class... Others>
+[[noreturn, gnu::cold, gnu::noinline]] void check_failed(
+    const char* file, int line, const char* condition, fmt::format_string<First, Others...> format,
+    First first, Others... others) {
+  check_failed(file, line, condition, fmt::format(format, std::move(first), std::move(others)...));
+}
 
 }  // namespace tally
 
 // Use this as CHECK(condition) or as CHECK(condition, "format {}", arguments...). The arguments are
 // evaluated only if the condition is false.
-#define CHECK(condition, ...)                                                               \
-  do {                                                                                      \
-    if (!(condition)) [[unlikely]] {                                                        \
-      ::tally::check_failed(__FILE__, __LINE__, #condition, ::fmt::format("" __VA_ARGS__)); \
-    }                                                                                       \
+#define CHECK(condition, ...)                                                           \
+  do {                                                                                  \
+    if (!(condition)) [[unlikely]] {                                                    \
+      ::tally::check_failed(__FILE__, __LINE__, #condition __VA_OPT__(, ) __VA_ARGS__); \
+    }                                                                                   \
   } while (false)

@@ -35,7 +35,7 @@ void LogWriter::persist(Output& output, Time now) {
   for (Envelope& envelope : output.send_after) {
     send_after_.push_back({output.persist_number, std::move(envelope)});
   }
-  owed_.merge(output.persist);
+  if (!output.persist.empty()) owed_.merge(output.persist);
   owed_number_ = output.persist_number;
   // Start a write only if the previous one has finished, and if there is data to write or an empty
   // write is due. An empty write proves to recovery that the write before it was completed (see

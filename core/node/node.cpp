@@ -125,10 +125,12 @@ void Node::wake() {
   // Collect everything that has happened since the last Raft step.
   parts_.notes.clear();
   parts_.inputs.clear();
-  for (const NodeId node : std::exchange(gone_, {})) parts_.inputs.emplace_back(PeerGone{node});
+  for (const NodeId node : gone_) parts_.inputs.emplace_back(PeerGone{node});
+  gone_.clear();
   const bool synced = log_writer_.report_synced(now);
   snapshots_.make_room(now);
-  take_inbox();
+  if (!inbox_.empty()) take_inbox();
+  requests_.ask_for_read_index();
   snapshots_.advance(now);
   if (transfer_requested_) parts_.inputs.emplace_back(Transfer{*transfer_requested_});
   transfer_requested_.reset();
@@ -140,14 +142,17 @@ void Node::wake() {
   parts_.raft->step(now, parts_.inputs, output_);
 
   // Do everything that Raft has decided.
-  parts_.notes.insert(parts_.notes.end(), output_.notes.begin(), output_.notes.end());
+  for (const Note& note : output_.notes) parts_.notes.push_back(note);
   for (Envelope& envelope : output_.send_now) parts_.network.send(std::move(envelope));
   if (output_.restored) snapshots_.restore();
   log_writer_.persist(output_, now);
-  requests_.settle(output_);
+  const bool has_requests = requests_.are_waiting();
+  if (has_requests) requests_.settle(output_);
   if (!puts_off_apply(now, synced)) apply_committed();
-  requests_.serve_reads();
-  snapshots_.handle_pieces(output_);
+  if (has_requests) requests_.serve_reads();
+  if (!output_.snapshot_sends.empty() || !output_.snapshot_pieces.empty()) {
+    snapshots_.handle_pieces(output_);
+  }
   requests_.give_up();
   update_deadline(now);
   tell_leader();
@@ -166,7 +171,6 @@ void Node::take_inbox() {
   }
   inbox_.clear();
   requests_.propose_commands();
-  requests_.ask_for_read_index();
 }
 
 // Returns false if a message contains a log entry that this node cannot apply. Such an entry comes
@@ -195,9 +199,9 @@ bool Node::can_apply_entries(const Envelope& envelope) {
 // `synced` says whether a write has become durable since the last wake-up.
 bool Node::puts_off_apply(Time now, bool synced) {
   const uint64_t behind = parts_.raft->commit_index() - parts_.state.applied_index();
-  const bool waited_for =
-      parts_.raft->is_leader() || requests_.waits_for_apply() || parts_.storage.is_full();
-  if (waited_for || behind == 0 || behind > kPutOffMax || log_writer_.is_writing() == synced) {
+  const bool waited_for = parts_.raft->is_leader() || requests_.waits_for_apply();
+  if (waited_for || behind == 0 || behind > kPutOffMax || log_writer_.is_writing() == synced ||
+      parts_.storage.is_full()) {
     apply_put_off_at_ = kNever;
     return false;
   }

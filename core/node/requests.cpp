@@ -463,6 +463,7 @@ bool Requests::includes(const Token& token) const {
 void Requests::give_up() {
   const Time now = node_.now;
   give_up_old_leader();
+  if (!are_waiting()) return;
   while (!writes_.empty() && writes_.front().deadline <= now) {
     node_.note(NoteKind::request_timed_out);
     answer_failure(writes_.front().client, writes_.front().request_id, Outcome::kUnknown,

@@ -67,6 +67,7 @@ class Requests {
   Time deadline() const;
   // Returns the number of client requests that wait for an answer.
   size_t waiting_count() const { return writes_.size() + reads_.size() + forwards_.size(); }
+  bool are_waiting() const { return !writes_.empty() || !reads_.empty() || !forwards_.empty(); }
   // Returns true if a client cannot be answered until this node has applied more entries.
   bool waits_for_apply() const { return apply_wanted_ > node_.state.applied_index(); }
   // Returns how many commands of clients this node has appended to the log since it was started.

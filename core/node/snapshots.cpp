@@ -123,7 +123,9 @@ LogIndex Snapshots::log_base_after(LogIndex last) const {
 // includes the entries that are normally kept for slow followers. The node can still send those
 // from memory until it restarts.
 void Snapshots::make_room(Time now) {
-  if (node_.storage.is_full() && now >= room_due_at_) {
+  const bool is_full = node_.storage.is_full();
+  if (!is_full && !full_) return;
+  if (is_full && now >= room_due_at_) {
     room_due_at_ = now + node_.config.raft.heartbeat_interval;
     if (const std::optional<SnapshotId>& held = node_.raft->snapshot()) {
       node_.storage.compact(std::min(held->last.index, node_.raft->durable_index()));

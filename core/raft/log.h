@@ -23,7 +23,7 @@ class Log {
  public:
   Log() = default;
   // REQUIRES: `entries` are consecutive and begin with index base.index + 1.
-  Log(const EntryMark& base, std::vector<Entry> entries) : base_(base) {
+  Log(const EntryMark& base, std::vector<Entry> entries) : base_(base), last_index_(base.index) {
     for (Entry& entry : entries) append(std::move(entry));
   }
 
@@ -31,7 +31,7 @@ class Log {
   // compaction has not removed any entry yet.
   LogIndex base_index() const { return base_.index; }
   const EntryMark& base() const { return base_; }
-  LogIndex last_index() const { return base_.index + entries_.size(); }
+  LogIndex last_index() const { return last_index_; }
   Term last_term() const { return term_at(last_index()); }
   LogTime last_log_time() const {
     return entries_.empty() ? base_.log_time : entries_.back().log_time;
@@ -75,6 +75,7 @@ class Log {
     CHECK(entry.index == last_index() + 1);
     data_bytes_ += entry.data.size();
     entries_.push_back(std::move(entry));
+    ++last_index_;
   }
   // Removes the entry at `first` and all entries after it.
   // REQUIRES: base_index() < first <= last_index()
@@ -83,6 +84,7 @@ class Log {
     while (last_index() >= first) {
       data_bytes_ -= entries_.back().data.size();
       entries_.pop_back();
+      last_index_ = last_index_ - 1;
     }
   }
   // Removes all entries up to and including `index`. The log still remembers the index and the term
@@ -102,6 +104,7 @@ class Log {
     entries_.clear();
     data_bytes_ = 0;
     base_ = base;
+    last_index_ = base.index;
   }
 
   // Searches backwards from the index `limit` for an entry whose term is at most `term`, and
@@ -130,6 +133,9 @@ class Log {
   EntryMark base_;
   // entries_[i] has the index base_.index + 1 + i.
   std::deque<Entry> entries_;
+  // Always base_.index + entries_.size(). It is stored because computing the size of a deque is
+  // slow, and Raft needs this index all the time.
+  LogIndex last_index_;
   uint64_t data_bytes_ = 0;
 };
 

@@ -107,7 +107,7 @@ class Members {
   // 7 and 4, the result is 7.
   // REQUIRES: there is at least one voter.
   template <class Value, class Get>
-  Value quorum_value(Get get) const {
+  Value quorum_value(const Get& get) const {
     const Value value = majority_value<Value>(members_, get);
     return is_changing() ? std::min(value, majority_value<Value>(previous_, get)) : value;
   }
@@ -127,11 +127,15 @@ class Members {
   // Returns the largest value that more than half of the voters in `members` have reached. For
   // example, if get() returns 9, 7 and 4 for three voters, the result is 7.
   template <class Value, class Get>
-  static Value majority_value(const std::vector<Member>& members, Get get) {
-    // The voters' values, sorted with the largest first. The loop inserts each value at its place,
-    // which is faster than std::sort() for so few values. Speed matters, because a leader calls
-    // this function several times in each step.
-    std::array<Value, kVotersMax> values;
+  static Value majority_value(const std::vector<Member>& members, const Get& get) {
+    // A leader calls this function several times in each step, so it must be fast. The union saves
+    // the time for filling the array with zeros.
+    union Uninitialised {
+      Uninitialised() {}
+      std::array<Value, kVotersMax> values;
+    } memory;
+    // The voters' values, sorted with the largest first.
+    std::array<Value, kVotersMax>& values = memory.values;
     size_t count = 0;
     for (const Member& member : members) {
       if (!member.votes) continue;

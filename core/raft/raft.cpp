@@ -423,15 +423,19 @@ void Raft::reset_election_deadline() {
   if (full_) election_deadline_ += 2 * config_.election_timeout_min;
 }
 
-void Raft::send(NodeId to, Message message) {
-  out_->send_now.push_back(Envelope{endpoint_of(config_.id), endpoint_of(to), std::move(message)});
+void Raft::send(NodeId to, Message&& message) {
+  // Fill in the envelope in its final place, because moving a Message is slow.
+  Envelope& envelope = out_->send_now.emplace_back();
+  envelope.from = endpoint_of(config_.id);
+  envelope.to = endpoint_of(to);
+  envelope.message = std::move(message);
 }
 
 // Sends `message` as soon as the current term and vote are durable. This is for messages that
 // reveal the term or the vote to other nodes.
 // REQUIRES: the message does not acknowledge any entry, because this function does not wait for
 // entries to become durable.
-void Raft::send_durable(NodeId to, Message message) {
+void Raft::send_durable(NodeId to, Message&& message) {
   if (durable_hard_state_ == hard_state_ && !persist_owed_.hard_state) {
     send(to, std::move(message));
   } else {

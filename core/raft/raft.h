@@ -478,9 +478,9 @@ class Raft {
   void reset_election_deadline();
   Time next_deadline() const;
   // Sends `message` at once.
-  void send(NodeId to, Message message);
+  void send(NodeId to, Message&& message);
   // Sends `message` as soon as the current term and vote are durable.
-  void send_durable(NodeId to, Message message);
+  void send_durable(NodeId to, Message&& message);
   void note(NoteKind kind, NodeId peer = kNoNode, uint64_t a = 0, uint64_t b = 0) {
     out_->notes.push_back(Note{kind, peer, a, b});
   }

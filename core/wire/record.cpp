@@ -93,7 +93,7 @@ RecordStatus read_record(std::string_view bytes, RecordView& record, size_t& con
 }
 
 bool to_entry(const RecordView& record, Entry& entry) {
-  if (record.type < RecordType::kNoop || record.type >= RecordType::kHardState) return false;
+  if (!is_entry(record)) return false;
   entry.index = LogIndex(record.index);
   entry.term = Term(record.term);
   entry.log_time = LogTime(record.log_time_ns);

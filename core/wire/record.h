@@ -88,6 +88,10 @@ enum class RecordStatus : uint8_t {
 // `consumed` is the size of the record, including its padding.
 RecordStatus read_record(std::string_view bytes, RecordView& record, size_t& consumed);
 
+// Returns true if the record contains a log entry.
+inline bool is_entry(const RecordView& record) {
+  return record.type >= RecordType::kNoop && record.type < RecordType::kHardState;
+}
 // Converts `record` into `entry`, and copies its data. Returns false if the record is not a log
 // entry. Unknown types of entry are accepted here, and are checked later by
 // ReplicatedState::entry_error().

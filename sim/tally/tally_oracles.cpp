@@ -169,8 +169,9 @@ bool TallyOracles::has_entries(const TallyHost& host, const std::vector<Term>& t
 
 // Detects the end of a node's repair. Then checks that the node has every entry that was committed
 // when the repair began.
+// REQUIRES: watched.repairing
 void TallyOracles::check_repair(const TallyHost& host, Watched& watched) {
-  if (!watched.repairing || host.node().raft().is_repairing()) return;
+  if (host.node().raft().is_repairing()) return;
   watched.repairing = false;
   watched.votes_lost = false;
   watched.lost.terms.clear();
@@ -315,13 +316,12 @@ void TallyOracles::on_media(uint32_t host, std::string_view bytes) {
   Media& media = nodes_[host].media;
   for_each_record(bytes, [&](size_t offset, const RecordView& record) {
     (void)offset;
-    Entry entry;
     HardState hard_state;
     if (to_hard_state(record, hard_state)) {
       media.hard_state = hard_state;
     } else if (EntryMark base; to_reset(record, base)) {
       media.terms = committed_terms(base.index);
-    } else if (to_entry(record, entry)) {
+    } else if (is_entry(record)) {
       if (record.index == 0 || record.index > media.terms.size() + 1) return false;
       media.terms.resize(record.index - 1);
       media.terms.push_back(Term(record.term));
@@ -334,7 +334,7 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
   Watched& watched = nodes_[host.number()];
   // A node under repair must not vote or acknowledge entries. Update `watched.repairing` before
   // checking this, because the repair may have ended in the step that sends this message.
-  check_repair(host, watched);
+  if (watched.repairing) check_repair(host, watched);
   if (watched.repairing) check_silence(host, envelope.message);
   Term term_shown;
   if (const auto* vote = std::get_if<VoteRequest>(&envelope.message)) {
@@ -461,11 +461,13 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
 void TallyOracles::after_step(const TallyHost& host) {
   Watched& watched = nodes_[host.number()];
   const Node& node = host.node();
-  check_terms(host, watched);
-  const std::vector<Note>& notes = node.last_notes();
-  const bool campaigns = std::any_of(notes.begin(), notes.end(), [](const Note& note) {
-    return note.kind == NoteKind::election_timeout || note.kind == NoteKind::became_candidate;
-  });
+  if (node.raft().hard_state() != watched.hard_state) check_terms(host, watched);
+  bool campaigns = false;
+  bool uses_lease = false;
+  for (const Note& note : node.last_notes()) {
+    campaigns |= note.kind == NoteKind::election_timeout || note.kind == NoteKind::became_candidate;
+    uses_lease |= note.kind == NoteKind::read_by_lease;
+  }
   const bool had_vote = !campaigns || has_vote(host, watched);
   if (node.last_output().persist.reset) begin_log(host, watched);
   const LogIndex first = node.last_output().persist.first_index;
@@ -484,15 +486,15 @@ void TallyOracles::after_step(const TallyHost& host) {
     watched.leads_term = Term(0);
   }
   if (node.raft().commit_index() != watched.commit_index) check_commit(host, watched);
-  check_lease(host);
+  if (uses_lease) check_lease(host);
   if (node.state().applied_index() != watched.applied_index) check_applied(host, watched);
-  check_repair(host, watched);
+  if (watched.repairing) check_repair(host, watched);
   needless_elections_.after_step(host, *this);
 }
 
+// Called when the term or the vote of a node has changed.
 void TallyOracles::check_terms(const TallyHost& host, Watched& watched) {
   const HardState& now = host.node().raft().hard_state();
-  if (now == watched.hard_state) return;
   if (now.term < watched.hard_state.term) {
     violate("monotone", "a term went back",
             fmt::format("{} goes from term {} to {}", name_of(host),
@@ -527,17 +529,18 @@ void TallyOracles::check_log(const TallyHost& host, Watched& watched, LogIndex f
   watched.terms.resize(watched.chains.size());
   for (LogIndex i(watched.chains.size() + 1); i <= log.last_index(); ++i) {
     const uint64_t before = watched.chains.empty() ? 0 : watched.chains.back();
-    const uint64_t chain = chain_on(before, log.at(i));
+    const Entry& entry = log.at(i);
+    const Term term = entry.term;
+    const uint64_t chain = chain_on(before, entry);
     watched.chains.push_back(chain);
-    watched.terms.push_back(log.term_at(i));
-    if (log.at(i).type == EntryType::kMembers) learn_members(host, watched, log.at(i));
+    watched.terms.push_back(term);
+    if (entry.type == EntryType::kMembers) learn_members(host, watched, entry);
     if (placed_.size() < i.value()) placed_.resize(i.value());
     std::vector<Placed>& same_index = placed_[i.value() - 1];
-    const Term term = log.term_at(i);
     const auto known = std::find_if(same_index.begin(), same_index.end(),
                                     [&](const Placed& placed) { return placed.term == term; });
     if (known == same_index.end()) {
-      same_index.push_back({term, chain, log.at(i).log_time, event_time(), jumped_});
+      same_index.push_back({term, chain, entry.log_time, event_time(), jumped_});
       if (i > LogIndex(1)) check_log_time(host, i, same_index.back());
     } else if (known->chain != chain) {
       violate("log matching", "same index and term, different past",
@@ -785,17 +788,12 @@ void TallyOracles::check_commit(const TallyHost& host, Watched& watched) {
   watched.commit_index = commit;
 }
 
-// Checks that a leader which answers reads under its lease is still the newest leader. Reports a
-// violation if another node has a higher commit index, because no newer leader may commit anything
-// while the lease lasts.
+// Called when a leader has answered reads under its lease. No newer leader may commit anything
+// while the lease lasts, so it is a violation if another node has a higher commit index.
 void TallyOracles::check_lease(const TallyHost& host) {
   const Node& node = host.node();
-  const std::vector<Note>& notes = node.last_notes();
-  const bool is_used = std::any_of(notes.begin(), notes.end(), [](const Note& note) {
-    return note.kind == NoteKind::read_by_lease;
-  });
   const LogIndex known = node.raft().commit_index();
-  if (!is_used || known >= committed_index()) return;
+  if (known >= committed_index()) return;
   violate("reads", "a lease has not ended when a newer leader commits",
           fmt::format(
               "{} answers reads by its lease in term {}, and knows of {} committed entries; "

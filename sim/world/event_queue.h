@@ -115,10 +115,10 @@ class EventQueue {
   // REQUIRES: at >= now()
   void push(VirtualTime at, EventKind kind, uint32_t who, uint64_t a = 0) {
     CHECK(at >= now_);
-    const Event event{at, ++pushed_, kind, who, a};
+    const uint64_t order = ++pushed_;
     if (remembers_) origins_.push_back(current_);
     if (soon_count_ == soon_.size()) {
-      if (at >= soon_.front().at) return push_to_heap(event);
+      if (at >= soon_.front().at) return push_to_heap({at, order, kind, who, a});
       push_to_heap(soon_.front());
       std::copy(soon_.begin() + 1, soon_.end(), soon_.begin());
       --soon_count_;
@@ -126,7 +126,7 @@ class EventQueue {
     size_t place = soon_count_++;
     // At the same time, the older event comes first.
     for (; place > 0 && soon_[place - 1].at <= at; --place) soon_[place] = soon_[place - 1];
-    soon_[place] = event;
+    soon_[place] = {at, order, kind, who, a};
   }
 
   // Makes the queue remember, for each event, which earlier event has scheduled it. This is needed

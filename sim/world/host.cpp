@@ -191,6 +191,7 @@ VirtualTime Host::first_at_or_after(Time local_time) const {
 }
 
 void Host::set_deadline(Time deadline) {
+  if (deadline == deadline_ && timer_at_ != VirtualTime::max()) return;
   deadline_ = deadline;
   rearm();
 }

@@ -432,9 +432,8 @@ void SimDisk::complete(uint64_t op_id) {
     if (op.call == DiskCall::kSync) {
       op.status == DiskStatus::kOk ? make_durable(file, op.covered) : settle(file, op.covered);
     } else {
-      for (Dirty& dirty : file.dirty) {
-        if (dirty.ordinal == op.ordinal) dirty.completed = true;
-      }
+      const auto dirty = std::ranges::lower_bound(file.dirty, op.ordinal, {}, &Dirty::ordinal);
+      if (dirty != file.dirty.end() && dirty->ordinal == op.ordinal) dirty->completed = true;
     }
   } else if (op.status == DiskStatus::kOk) {
     if (op.call == DiskCall::kSyncDirectory) {

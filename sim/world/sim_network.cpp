@@ -77,11 +77,14 @@ uint64_t SimNetwork::bits(uint32_t link_number, uint64_t ordinal, NetworkAspect 
 // delayed or duplicated. Messages to and from clients can only be delayed.
 SimNetwork::Effects SimNetwork::choose_effects(uint32_t link_number, uint64_t ordinal,
                                                bool between_nodes) const {
+  // draw(message, aspect) equals bits(link_number, ordinal, aspect), but shares most of the work.
+  const uint64_t message =
+      draw(seed_, static_cast<uint64_t>(Stream::kNetwork), link_number, ordinal);
   // Returns true if an effect, such as a loss, happens to this message. The chance is `ppm` in a
   // million, unless force() has requested the effect.
   const auto happens = [&](NetworkAspect aspect, int64_t ppm) {
-    return is_forced(aspect) || (ppm > 0 && scale(bits(link_number, ordinal, aspect), kMillion) <
-                                                static_cast<uint64_t>(ppm));
+    return is_forced(aspect) || (ppm > 0 && scale(draw(message, static_cast<uint64_t>(aspect)),
+                                                  kMillion) < static_cast<uint64_t>(ppm));
   };
   Effects effects;
   effects.delayed = happens(NetworkAspect::kTail, params_.heavy_tail_ppm());

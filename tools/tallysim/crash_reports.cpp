@@ -87,5 +87,5 @@ CrashReports::~CrashReports() { stop_reporting(); }
 extern "C" void __assert_fail(const char* condition, const char* file, unsigned line,
                               const char* /*function*/) noexcept {
   tally::tools::stop_reporting();
-  tally::check_failed(file, static_cast<int>(line), condition, {});
+  tally::check_failed(file, static_cast<int>(line), condition);
 }
