@@ -779,7 +779,7 @@ class CliTest(unittest.TestCase):
         place = next(number for number, line in enumerate(text.splitlines(), 1)
                      if line.startswith("format_version"))
         for old, new, named in (
-                ("format_version: 1", "format_version: 2", [f":{place}:1: ", "is 2", "up to 1"]),
+                ("format_version: 2", "format_version: 3", [f":{place}:1: ", "is 3", "up to 2"]),
                 ("events: 1000", "events: soon", [f":{place + 7}:9: "]),
                 ("nodes: 5", "nodes: 50", [":", "nodes is 50", "1 .. 9"]),
                 ("scenario {", "scenario { fault { kind: CRASH }", ["fault 1", "targets"])):

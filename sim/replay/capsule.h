@@ -17,7 +17,7 @@ namespace tally::sim {
 
 // The version of the file format in which this program saves failing runs. It can read this version
 // and all older ones.
-inline constexpr int64_t kCapsuleVersion = 1;
+inline constexpr int64_t kCapsuleVersion = 2;
 
 // Tells the two kinds of input files apart: returns true for a saved failing run (a capsule), and
 // false for a scenario file. Only the name of the first field is examined, so the rest of the text

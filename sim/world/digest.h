@@ -1,7 +1,6 @@
 // Digest computes a 64-bit hash over everything that happens in a simulated run, in order.
 //
-// The same seed gives the same digest in every build and on every computer, because every value is
-// hashed as little-endian bytes.
+// The same seed gives the same digest in every build and on every computer.
 //
 // The digest is also sampled during the run, so that two runs can be compared without a full trace:
 // - A checkpoint is the whole digest, taken after every 64th event.
@@ -14,12 +13,12 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include <array>
+#include <bit>
 #include <cstdint>
 #include <string_view>
 #include <vector>
 
-#include "core/little_endian.h"
+#include "core/draw.h"
 #include "core/wire/message.h"
 
 namespace tally::sim {
@@ -33,11 +32,9 @@ class Digest {
   // differ. At most this many values are saved, so that long runs do not need too much memory.
   static constexpr size_t kMarkCountMax = 100'000;
 
-  void fold(uint64_t word) {
-    if (used_ == bytes_.size()) flush();
-    put_little_endian(word, bytes_.data() + used_);
-    used_ += sizeof(word);
-  }
+  // Adds one value to the digest. This happens dozens of times in each event, so the function does
+  // only one multiplication. The factor is odd, so two different hashes stay different.
+  void fold(uint64_t word) { state_ = (std::rotl(state_, 29) ^ word) * 0x9e3779b97f4a7c15ULL; }
   void fold(std::string_view bytes) { fold(XXH3_64bits(bytes.data(), bytes.size())); }
   // Adds every field of the message to the digest.
   void fold(const Message& message);
@@ -48,7 +45,8 @@ class Digest {
   // low 16 bits after each event (marks()), and the whole hash after every 64th event
   // (checkpoints()).
   void end_event(uint64_t event) {
-    flush();
+    // Mix the bits well, so that the low 16 bits depend on all values of this event.
+    value_ = draw(state_, event);
     if (event % kCheckpointInterval == 0) checkpoints_.push_back(value_);
     if (marks_.size() < kMarkCountMax) marks_.push_back(static_cast<uint16_t>(value_));
   }
@@ -58,16 +56,8 @@ class Digest {
   const std::vector<uint16_t>& marks() const { return marks_; }
 
  private:
-  void flush() {
-    value_ = XXH3_64bits_withSeed(bytes_.data(), used_, value_);
-    used_ = 0;
-  }
-
-  uint64_t value_ = 0;
-  // A buffer for the values that have been added, but not hashed yet. They fill its first `used_`
-  // bytes.
-  std::array<char, 32 * sizeof(uint64_t)> bytes_;
-  size_t used_ = 0;
+  uint64_t state_ = 0;  // the hash of all values so far
+  uint64_t value_ = 0;  // the hash at the end of the last event
   std::vector<uint64_t> checkpoints_;
   std::vector<uint16_t> marks_;
 };

@@ -226,12 +226,12 @@ bool starts_with(const std::string& text, const std::string& start) {
 }
 
 TEST(CapsuleText, OfAFutureVersionIsRefusedInPlace) {
-  const std::string error = error_of("# a comment\nformat_version: 2\nscenario { }\n");
-  EXPECT_TRUE(starts_with(error, "file.capsule:2:1: format_version is 2")) << error;
+  const std::string error = error_of("# a comment\nformat_version: 3\nscenario { }\n");
+  EXPECT_TRUE(starts_with(error, "file.capsule:2:1: format_version is 3")) << error;
   // A newer format may have a syntax that this program does not know. Even then, the error message
   // must name the version, and not a syntax error.
-  EXPECT_TRUE(starts_with(error_of("format_version: 2\nscenario < > !\n"),
-                          "file.capsule:1:1: format_version is 2"));
+  EXPECT_TRUE(starts_with(error_of("format_version: 3\nscenario < > !\n"),
+                          "file.capsule:1:1: format_version is 3"));
 }
 
 TEST(CapsuleText, ErrorsNameTheLineAndTheColumn) {

@@ -240,7 +240,9 @@ void print_replay(const RunOptions& options, const sim::Capsule& capsule, const 
     fmt::print("{} events, digest {:016x}; recorded by commit {}, this is {}\n", result.event_count,
                result.digest, capsule.commit(), commit_id());
     fmt::print("{}\n", outcome_text(outcome, parting, capsule, result));
-    if (!parting.same) {
+    if (capsule.format_version() == 1 && !parting.same) {
+      fmt::print("  the file has format_version 1, whose digests never match those of today\n");
+    } else if (!parting.same) {
       fmt::print("{}", parting_text(parting, capsule, result, events, options.scenario));
     }
     return;
