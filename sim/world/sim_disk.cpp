@@ -14,6 +14,10 @@ namespace {
 // The other bits are a sequence number, which keeps the id unique when the position is reused.
 constexpr uint64_t kSlotBits = 16;
 constexpr uint64_t kSlotMask = (uint64_t{1} << kSlotBits) - 1;
+// A run fails if a node has this many unfinished disk calls. A correct node has only a few. Without
+// the limit, a node whose calls multiply would go unnoticed for a long time.
+constexpr uint64_t kCallsInFlightMax = 4096;
+static_assert(kCallsInFlightMax <= kSlotMask);
 
 bool is_sync(DiskCall call) { return call == DiskCall::kSync || call == DiskCall::kSyncDirectory; }
 
@@ -353,7 +357,7 @@ uint32_t SimDisk::enqueue(DiskCall call, uint32_t file, DiskToken token, DiskSta
   uint32_t slot = free_op_;
   if (slot == kNone) {
     slot = static_cast<uint32_t>(ops_.size());
-    CHECK(slot < kSlotMask, "{} disk calls in flight", slot);
+    CHECK(slot < kCallsInFlightMax, "{} disk calls in flight", slot);
     ops_.emplace_back();
   } else {
     free_op_ = ops_[slot].next;
