@@ -31,9 +31,9 @@ class Bytes {
   // Returns a copy of `content`. Use this instead of the constructor for short-lived bytes, such as
   // the name in a request.
   //
-  // Small values share memory blocks, and a block is freed only when its last value is gone. This
-  // function keeps short-lived values apart from log entries. Otherwise, a single long-lived entry
-  // could keep a block full of dead values in memory.
+  // Small Bytes objects share memory blocks, and a block is freed only when all its objects are
+  // gone. If short-lived objects shared a block with a long-lived log entry, that one entry would
+  // keep the whole block in memory. So this function uses separate blocks.
   static Bytes passing(std::string_view content) {
     Bytes bytes;
     if (content.empty()) return bytes;
@@ -63,7 +63,7 @@ class Bytes {
 
   size_t size() const { return size_; }
   bool empty() const { return size_ == 0; }
-  // The result is valid as long as this Bytes or a copy of it exists.
+  // Returns a view of the content. The view is valid as long as this object or a copy of it exists.
   std::string_view view() const {
     return block_ == nullptr ? std::string_view{} : std::string_view(data(block_) + offset_, size_);
   }
@@ -85,11 +85,11 @@ class Bytes {
 #endif
   // The size of the memory blocks that small log entries share.
   static constexpr uint32_t kSharedBytes = 16 << 10;
-  // The size of the memory blocks that short-lived values share (see passing()). The blocks are
-  // small, because a single surviving value keeps its whole block in memory.
+  // Short-lived values (see passing()) are packed together into memory blocks of this size. The
+  // blocks are small, because a block cannot be freed while even one of its values is still in use.
   static constexpr uint32_t kPassingSharedBytes = 1 << 10;
-  // Short-lived values of up to this size share memory blocks. Larger values have a block of their
-  // own.
+  // The largest size, in bytes, for which passing() puts its copy into a shared memory block. A
+  // larger copy gets a block of its own.
   static constexpr uint32_t kPassingSmall = 256;
   // A memory block in which small values are stored one after the other, so that they need no
   // allocation of their own. The next value goes at the offset `used`.
@@ -124,8 +124,8 @@ class Bytes {
   char* take_shared(Shared& shared, uint32_t block_bytes) {
     if (shared.block == nullptr || block_bytes - shared.used < size_) {
       if (shared.block != nullptr) release(shared.block);
-      // allocate() can throw an exception. `shared` must then not refer to the block that was just
-      // released. So clear it first.
+      // Clear `shared` first. Otherwise, it would still point to the released block if allocate()
+      // throws an exception.
       shared = {};
       shared.block = allocate(block_bytes);
     }

@@ -4,8 +4,8 @@
 // There are two implementations. The one in sim/ simulates time, messages and files, and injects
 // faults. The one in net/ uses the operating system.
 //
-// A node needs no locks: its calls and its callbacks never run at the same time. A callback never
-// runs during the call that has requested it, and never after the node was destroyed.
+// A node needs no locks, because only one thread at a time runs its code, including its callbacks.
+// A callback never runs inside the call that requested it, and never after the node was destroyed.
 #pragma once
 
 #include <cstddef>
@@ -134,7 +134,7 @@ class Disk {
   virtual void remove(std::string_view file, DiskToken token) = 0;
   // Makes the names of all files durable, after files were created, renamed or removed.
   virtual void sync_directory(DiskToken token) = 0;
-  // Returns at once how many bytes are free on the disk.
+  // Returns how many bytes are free on the disk. This call is synchronous.
   virtual uint64_t free_bytes() = 0;
 };
 

@@ -17,9 +17,8 @@
 namespace tally {
 
 struct NodeLimits {
-  // The longest time that a request may wait at this node. After this time, the node gives up, and
-  // answers a write with the outcome kUnknown and a read with kNotApplied (see
-  // core/wire/message.h).
+  // The longest time that a request may wait at this node. After this time, the node gives up. A
+  // write then gets the outcome kUnknown, and a read gets kNotApplied (see core/wire/message.h).
   Duration request_timeout = std::chrono::seconds(5);
   // The largest number of requests that may wait at this node. The node refuses further requests
   // with the reason kBusy.
@@ -38,14 +37,15 @@ struct NodeLimits {
   // The largest number of open sessions. At this limit, the cluster refuses to open new sessions.
   // It never closes old ones to make room.
   //
-  // Some sessions are reserved for Redis clients (see usable_sessions()), so that other clients
-  // cannot lock them out by opening too many.
+  // Part of this limit is reserved for the sessions that nodes open to serve Redis clients (see
+  // usable_sessions()). Otherwise, other clients could take all sessions and leave none for Redis.
   uint64_t session_count_max = 100'000;
   // The largest number of idempotency keys that the cluster remembers. A client sends such a key
   // with a command, so that the command is not executed twice if the client repeats it.
   //
   // Some of this room is reserved for clients that ask "was my command executed?" (see
-  // usable_keys()).
+  // usable_keys()). If the answer is no, the cluster stores the key, so that it can reject the
+  // command if it arrives later.
   uint64_t key_count_max = 1'000'000;
   // The largest number of idempotency keys that the cluster remembers for one client IP address. At
   // this limit, it refuses commands with new keys from that address.
@@ -55,7 +55,8 @@ struct NodeLimits {
   uint64_t origin_key_count_max = 250'000;
 
   // The largest number of commands in one log entry. Commands that reach the leader at about the
-  // same time share an entry. This limit must not be above kEntryCommandCountMax.
+  // same time share an entry. The highest allowed value of this setting is the constant
+  // kEntryCommandCountMax.
   uint64_t entry_command_count_max = 256;
 
   // The node takes a new snapshot after it has applied snapshot_log_bytes of log data, or after
@@ -63,20 +64,21 @@ struct NodeLimits {
   // last snapshot.
   uint64_t snapshot_log_bytes = uint64_t{64} << 20;
   Duration snapshot_interval = std::chrono::minutes(30);
-  // After a snapshot, the node does not delete all log entries that the snapshot covers. It keeps
-  // the newest of them, with this many bytes of data. Followers that are only slightly behind can
-  // then get the missing entries, and need no snapshot.
+  // After a snapshot, the node deletes the log entries that the snapshot covers, but keeps up to
+  // this many bytes of the newest ones. Followers that are only slightly behind can then get the
+  // missing entries, and need no snapshot.
   uint64_t kept_log_bytes = uint64_t{16} << 20;
 };
 
 // Returns how many of the cluster's `count_max` sessions ordinary clients may use: 90 %. The rest
 // is reserved for the nodes themselves, which need sessions to serve Redis clients, for example.
 constexpr uint64_t usable_sessions(uint64_t count_max) { return count_max - count_max / 10; }
-// Returns how many of the `count_max` idempotency keys may be used for commands: 95 %.
+// The cluster can store `count_max` idempotency keys. Returns how many of them new commands may
+// take up: 95 %.
 //
-// The rest is reserved for clients that ask "was my command executed?". If the answer is no, the
-// cluster must store the command's key, so that it can reject the command if it still arrives
-// later.
+// The rest is reserved for clients that ask "was my command executed?". The answer "no" must stay
+// true, even if the command is only delayed. So the cluster stores the command's key, and rejects
+// the command if it arrives later.
 constexpr uint64_t usable_keys(uint64_t count_max) { return count_max - count_max / 20; }
 
 // The upper limit of NodeLimits::entry_command_count_max.

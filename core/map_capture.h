@@ -28,9 +28,9 @@ class MapCapture {
   MapCapture(const MapCapture&) = delete;
   MapCapture& operator=(const MapCapture&) = delete;
 
-  // The owner of the map must call this before it changes, adds or removes an element, so that
-  // read() can still return the old value. `value` is the current value of the element, or null if
-  // the element does not exist.
+  // Saves an element's value if necessary, so that read() still sees the map as it was when the
+  // capture began. The owner of the map must call this before it changes, adds or removes an
+  // element. `value` is the current value of the element, or null if the element does not exist.
   void keep(KeyView key, const Value* value) {
     is_next_known_ = false;
     const bool was_read = last_ && key <= KeyView(*last_);
@@ -38,9 +38,9 @@ class MapCapture {
     before_.emplace(key, value == nullptr ? std::nullopt : std::optional<Value>(*value));
   }
 
-  // Calls `use(key, value)` for the next element, in the order of the keys. `value` is the
-  // element's value from when the capture began. If the element was added only later, this call
-  // skips it and does not call `use`. Returns false if there are no more elements.
+  // Calls `use(key, value)` for the next element of the map, in the order of the keys. `value` is
+  // the value that the element had when this object was created. If the element did not exist then,
+  // this call skips it and does not call `use`. Returns false if there are no more elements.
   template <class Use>
   bool read(Use use) {
     if (!is_next_known_) next_ = last_ ? map_.upper_bound(KeyView(*last_)) : map_.begin();
@@ -72,11 +72,12 @@ class MapCapture {
   // The key of the last element that read() has returned. Empty if read() has not returned any
   // element yet.
   std::optional<Key> last_;
-  // The memory pool for before_. With a pool, all old values are freed at once when the capture
-  // ends. Freeing 100,000 values one by one would pause the program for about 50 ms.
+  // The memory pool for before_, which holds the old values of changed map elements. The pool frees
+  // them all at once when this object is destroyed. Freeing 100,000 values one by one would pause
+  // the program for about 50 ms.
   std::pmr::unsynchronized_pool_resource memory_;
-  // The old values of the elements that have changed before read() reached them. The value nullopt
-  // means that the element did not exist when the capture began.
+  // The original values of the map elements that were changed before read() could return them.
+  // nullopt means that the element is new: it did not exist when this MapCapture was created.
   std::pmr::map<KeptKey, std::optional<Value>, std::less<>> before_{&memory_};
 };
 

@@ -153,9 +153,9 @@ inline constexpr std::string_view kNoteNames[] = {
 };
 inline constexpr size_t kNoteCount = sizeof(kNoteNames) / sizeof(kNoteNames[0]);
 
-// Returns true if a node reports this event when it receives a message that no correct node would
-// send. Such a message suggests an attack or a bug. The only exception is impossible_term, which
-// can also mean that the receiver has missed thousands of elections.
+// Returns true for the kinds of event that mean "this node has received a message that no correct
+// node would send". Such an event suggests an attack or a bug. Only impossible_term can also have a
+// harmless cause: the receiver has missed thousands of elections.
 constexpr bool is_impossible(NoteKind kind) { return kind >= NoteKind::impossible_term; }
 
 // An event that a node reports. The meaning of `peer`, `a` and `b` depends on the kind of the event

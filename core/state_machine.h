@@ -27,15 +27,16 @@
 namespace tally {
 
 // Reads the state of a state machine as it was when StateMachine::begin_snapshot() was called. The
-// state is a list of items. An item can be anything that is useful to the state machine, for
-// example one record.
+// state is read as a series of byte strings, called items. The state machine decides what an item
+// contains, for example one record.
 class SnapshotSource {
  public:
   virtual ~SnapshotSource() = default;
-  // Sets `item` to the next item. Returns false if there are no more items.
+  // Sets `item` to the next item of the snapshot, such as one record. Returns false if there are no
+  // more items.
   //
-  // This function should be quick, because the node applies no commands while it runs. If it needs
-  // more time, it can return true and leave `item` empty. It is then called again.
+  // Each call should be quick, because the node cannot apply commands meanwhile. If an item needs
+  // more time, return true and leave `item` empty. The node then calls read() again.
   // REQUIRES: `item` is empty.
   virtual bool read(std::string& item) = 0;
 };
@@ -54,11 +55,12 @@ class StateMachine {
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state
   // machine that does not override this function has no such limit.
   virtual uint64_t record_count() const { return 0; }
-  // Returns how many records `command` would add to the state. The caller uses this to check
-  // whether the command fits.
+  // Returns how many records `command` would add to the state. The caller uses this to enforce the
+  // limit on the number of records.
   //
-  // `enough` is the number of records for which there is still room. To save time, the function may
-  // return an overestimate, as long as that is not above `enough`.
+  // `enough` is the number of records for which there is still room. If a quick overestimate is at
+  // most `enough`, the function may return it instead of counting exactly, because the command is
+  // within the limit either way.
   // REQUIRES: command_error(command) is empty.
   virtual uint64_t added_record_count(std::string_view command, uint64_t enough) const {
     static_cast<void>(command), static_cast<void>(enough);

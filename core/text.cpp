@@ -21,7 +21,8 @@ std::string with_groups(std::string digits) {
 // Returns the smallest number of typing errors that turn `a` into `b`. A typing error adds, removes
 // or replaces one character, or exchanges two neighbouring characters.
 size_t edit_distance(std::string_view a, std::string_view b) {
-  // rows[i][j] is the distance between the first i characters of `a` and the first j of `b`.
+  // rows[i][j] is the edit distance between the first i characters of `a` and the first j
+  // characters of `b`.
   std::vector<std::vector<size_t>> rows(a.size() + 1, std::vector<size_t>(b.size() + 1));
   for (size_t i = 0; i <= a.size(); ++i) {
     for (size_t j = 0; j <= b.size(); ++j) {

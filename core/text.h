@@ -1,5 +1,5 @@
 // Functions for text that people or other programs will read: they recognise valid UTF-8, write
-// JSON strings, format numbers, and find the word that somebody may have meant.
+// JSON strings, format numbers, and suggest corrections for mistyped words.
 #pragma once
 
 #include <chrono>
@@ -29,9 +29,9 @@ std::string json_string(std::string_view text);
 std::string grouped(uint64_t number);
 std::string grouped(int64_t number);
 
-// Reads a time such as "90s", "10m", "24h" or "7d". Returns nullopt if `text` has another form, or
-// if the time is 0 or longer than 100 years. A number without a unit is not accepted: somebody who
-// writes "24" may mean hours.
+// Parses a duration such as "90s", "10m", "24h" or "7d". Returns nullopt if `text` has another
+// form, or if the duration is 0 or longer than 100 years. The unit is required, because "24" alone
+// could mean seconds or hours.
 std::optional<std::chrono::seconds> parse_time(std::string_view text);
 
 // Returns the candidate that somebody who wrote `word` probably meant, such as "inc" for "incr".

@@ -49,10 +49,10 @@ using NodeId = Tagged<struct NodeIdTag>;
 // The number that identifies the sender or receiver of a message. For a node, it equals the NodeId.
 // For a client's connection, it is kFirstClient or higher.
 using Endpoint = Tagged<struct EndpointTag>;
-// Identifies a client's computer, for the limits that apply to each IP address. It is the whole
-// IPv4 address, or the first half of an IPv6 address. (A computer can usually choose the second
-// half freely.) 0 means that the address is unknown, or that the client is exempt from these
-// limits.
+// Identifies a client's computer by its IP address, so that the nodes can set limits for each
+// computer. An IPv4 address is used whole. Of an IPv6 address, only the first half is used, because
+// a computer can usually change the second half freely. 0 means that the address is unknown, or
+// that the client is exempt from the limits.
 using Origin = Tagged<struct OriginTag>;
 
 // A 128-bit value that is unique in practice: either random bits, or the hash of a text.
@@ -70,7 +70,8 @@ struct SessionId {
   constexpr explicit SessionId(uint64_t its_number, Bits128 its_secret = {})
       : number(its_number), secret(its_secret) {}
 
-  // The index of the log entry that has opened the session. 0: no session.
+  // The number of the session, which is the index of the log entry that opened it. 0 means no
+  // session.
   uint64_t number = 0;
   // Random bits that the client has chosen, so that nobody else can guess the id and use the
   // session.

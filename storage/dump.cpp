@@ -31,7 +31,8 @@ std::string quoted(std::string_view bytes) {
 // contains.
 //
 // The text leaves out session secrets and idempotency keys, so that people can safely share it when
-// they ask for help. Anybody who knows an idempotency key could block its request.
+// they ask for help. Anybody who knows such a key could use it first, and the real request would
+// then not be executed.
 std::string commands_text(uint64_t index, std::string_view data) {
   std::string text;
   size_t count = 0;
@@ -81,7 +82,7 @@ class Dump {
   std::string describe_snapshot(size_t at, const RecordView& record);
   std::string describe_snapshot_header(size_t at, const RecordView& record);
   void check_owner(const Identity& found);
-  // Reports a problem with the record that is being described.
+  // Marks the current record as faulty. The dump prints `what` at the end of that record's line.
   void blame(std::string what) { blame_ = std::move(what); }
 
   const std::string_view bytes_;
@@ -142,7 +143,8 @@ size_t Dump::next_record(size_t from) const {
   return bytes_.size();
 }
 
-// Adds a line about the bytes between `from` and `to`, which are not a valid record.
+// Describes a part of the file that is not a valid record, and appends this description to the
+// output. The part consists of the bytes between `from` and `to`.
 void Dump::gap(size_t from, size_t to) {
   const std::string_view bytes = bytes_.substr(from, to - from);
   // `used` is the length of `bytes` without trailing zeros. If all bytes are zero,
@@ -270,7 +272,8 @@ std::string Dump::describe_snapshot(size_t at, const RecordView& record) {
       hash_ = snapshot_hash(hash_, record.payload);
       if (record.index != piece_count_ || record.term != hash_) blame("not the piece that follows");
       ++piece_count_;
-      // The content is not printed, because it can contain the secrets of sessions.
+      // Print only the size of the snapshot piece. Its content can include the secrets with which
+      // clients prove that a session is theirs.
       return fmt::format("piece {}: {} bytes", record.index, record.payload.size());
     case RecordType::kSnapshotEnd:
       if (record.index != piece_count_ || record.term != hash_) blame("not the end that follows");

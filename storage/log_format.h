@@ -20,9 +20,9 @@ namespace tally {
 
 // The version of the log's format. This program refuses a log with any other version.
 inline constexpr uint64_t kLogFormatVersion = 10;
-// The smallest allowed size of a segment file, in bytes. A shorter file is damaged. Even a crash
-// cannot leave a short file, because a segment gets its final name only when it has its full size
-// on disk.
+// The smallest allowed size of a segment file, in bytes. A shorter file is damaged. A crash cannot
+// leave a short segment behind, because each segment is prepared under a temporary name, and is
+// renamed only when it has its full size on disk.
 inline constexpr uint64_t kSegmentBytesMin = 1024;
 inline constexpr size_t kSegmentRecordBytes = record_bytes(112);
 inline constexpr size_t kBatchRecordBytes = record_bytes(48);
@@ -40,51 +40,54 @@ struct LogPosition {
 };
 
 // The first record of a segment file (type kSegment). The node writes it together with the
-// segment's first batch, after it has synced the previous segment. The header therefore proves that
-// the log was durable up to `previous_end`.
+// segment's first data, and only after it has synced the previous segment. So this header proves
+// that the previous segment was durable up to its end, `previous_end`.
 struct SegmentHeader {
   uint64_t number = 0;  // the segment's number, which is also in the file's name
   Identity identity;    // the same in all segments of a data directory
-  // The end of the last batch in the previous segment. {0, 0} in the first segment of a log.
+  // The position at which the data in the previous segment file ends. {0, 0} if this is the first
+  // file of the log.
   LogPosition previous_end;
-  // The node's term and vote, as they were at `previous_end`.
+  // The node's term and vote, as they were at the end of the previous segment (`previous_end`).
   HardState hard_state;
   // The last log entry before `previous_end`.
   EntryMark last;
   // The size of the file when it was created and filled with zeros. If the file is shorter than
   // this, it has lost its end, so the log is damaged.
   uint64_t file_bytes = 0;
-  // True if this segment begins a new log, because the node found its old log damaged. Recovery
-  // then ignores all earlier files, and previous_end is {0, 0}. A later record of type kWhole marks
-  // the end of the repair.
+  // True if the node found its old log damaged, and began a new log with this file. Recovery then
+  // ignores all earlier files, and previous_end is {0, 0}. The leader repairs the node by sending
+  // it the data again. When this is complete, the node writes a record of type kWhole.
   bool begins_repair = false;
 };
 
 // The first record of a batch (type kBatch). A batch is a group of records that the node writes to
 // its log together. It is atomic: after a crash, recovery uses all of its records or none of them.
 struct BatchHeader {
-  // The position in the log at which this header was written. If recovery finds the header anywhere
-  // else, it knows that the header is only a copy and does not begin a batch.
+  // The position in the log at which this header belongs. The same bytes could turn up elsewhere,
+  // for example if the disk writes a sector to the wrong place. Recovery then knows that no batch
+  // begins there.
   LogPosition own;
-  // The id of the data directory. Clients do not know this id. So even if the data of a command
-  // looks like a batch header, recovery cannot mistake it for one.
+  // The id of the data directory. It prevents clients from forging a batch header inside the data
+  // of a command: they do not know this id, and recovery accepts no header without it.
   uint64_t directory_id = 0;
-  // When the node wrote this batch, it had already synced everything before this position. So if
-  // something before this position is missing or invalid, the log is damaged.
+  // The position up to which the log was already synced when the node wrote this batch. A crash
+  // cannot lose synced data. So if anything before `proven` is missing or invalid, the log is
+  // damaged.
   LogPosition proven;
   // The total size of the records that follow this header in the batch. A batch can contain the
   // following records, in this order:
   // 1. a new term and vote (kHardState);
-  // 2. a reset of the log (kReset);
-  // 3. the mark that a repair is complete (kWhole);
+  // 2. a mark that a snapshot has replaced all earlier entries (kReset);
+  // 3. a mark that a damaged log is now fully repaired (kWhole);
   // 4. log entries.
   uint64_t body_bytes = 0;
-  // The node's term and vote at the end of this batch. Because every batch header contains them,
-  // the newest header is enough to know both.
+  // The node's term and vote after this batch of records. Every batch header repeats them, even if
+  // they have not changed, so the newest header always has the current values.
   HardState hard_state;
-  // The number of this batch, counted from 1. The numbers keep growing even when a damaged log is
-  // replaced. Other nodes remember this node's newest number, so that an old backup of the data
-  // directory can be recognised by its lower numbers.
+  // The log is written in batches, and this is the number of this batch, counted from 1. The
+  // numbers keep growing even when a damaged log is replaced. Other nodes remember this node's
+  // newest number. So if the node is restored from an old backup, its lower number reveals this.
   uint64_t number = 0;
 };
 
@@ -97,8 +100,9 @@ std::string name_with_number(std::string_view prefix, uint64_t number);
 std::optional<uint64_t> number_in_name(std::string_view name, std::string_view prefix);
 std::string segment_name(uint64_t number);            // 1 gives "wal-0000000000000001"
 std::string segment_temporary_name(uint64_t number);  // 1 gives "wal-0000000000000001.new"
-// Returns the number in the name of a segment file. Returns nullopt for every other name, including
-// the temporary name of a segment, and if the number is 0 or implausibly high (above 2^62).
+// Returns the number in the name of a segment file. Returns nullopt if `name` is not such a name,
+// or is only a segment's temporary name. Also returns nullopt if the number is 0 or implausibly
+// high (above 2^62).
 std::optional<uint64_t> segment_number(std::string_view name);
 
 // Each of these functions appends one record to `out`.

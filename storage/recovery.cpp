@@ -30,9 +30,9 @@ uint64_t used_bytes(std::string_view bytes) {
   return end;
 }
 
-// Returns the sentence that tells the operator when the damaged log will be repaired. Normally, a
-// quorum of the other nodes must answer first. If the node has also lost its term and vote, all of
-// them must answer.
+// Returns the sentence that tells the operator when the damaged log will be repaired. Normally,
+// this node must first reach a quorum of the other nodes. If it has also lost its term and vote, it
+// must reach all of them.
 std::string_view outlook(const HardState& hard_state) {
   return hard_state.voted_for == kForgottenVote
              ? "term and vote are lost, too, so the node is repaired as soon as all other nodes "
@@ -64,22 +64,24 @@ class LogRecovery {
     // True if the file has a valid segment header.
     bool started = false;
     SegmentHeader header;
-    // True if the file is shorter than it once was.
+    // True if the file has lost its end: it is smaller than its header says, or smaller than any
+    // segment can be.
     bool shortened = false;
     // What is wrong with the file's header or size. Empty if nothing is.
     std::string damage;
   };
   enum class Batch : uint8_t {
     kValid,
-    // The batch is incomplete or invalid. Either a crash has interrupted its write, or it is
-    // damaged.
+    // This batch of log records is incomplete or invalid. There are two possible causes: a crash
+    // has interrupted the write, or the data was damaged later.
     kBroken,
-    // The records have correct checksums, but do not belong at this place in the log. This is
-    // always damage, because an interrupted write cannot produce such records.
+    // The records have correct checksums, but do not belong at this place in the log. A write that
+    // a crash has interrupted cannot produce such records, so the file must have been damaged.
     kWrong,
   };
-  // What one batch header says about the log: everything before the position `proven` had been
-  // synced when the batch was written. `file` and `offset` say where this header is.
+  // The log is written in batches, and the header of each batch says how much of the log had
+  // already been synced. A Claim is one such statement: the log was synced up to the position in
+  // the field `proven`. `file` and `offset` say where the header is.
   struct Claim {
     LogPosition proven;
     std::string file;
@@ -91,8 +93,8 @@ class LogRecovery {
     std::string file;
     uint64_t offset = 0;
     std::string reason;
-    // The first log entry that may be affected. Empty if the index was not known when the damage
-    // was found.
+    // The index of the first log entry that may be damaged. Empty if the index was not known when
+    // the damage was found.
     std::optional<LogIndex> index;
   };
 
@@ -140,8 +142,10 @@ class LogRecovery {
   LogPosition end_;
   // The newest entry that has been replayed.
   EntryMark last_;
-  // How far the log had been synced, according to the batch headers that were found after the last
-  // valid batch. If this is beyond end_, durable data is missing, and the log is damaged.
+  // Evidence of how far the log had been synced before the restart. It comes from batch headers,
+  // which are still readable beyond the point where the valid part of the log ends (end_). If such
+  // a header says that the log was synced past end_, durable data is missing, and the log is
+  // damaged.
   Claim claim_;
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
@@ -152,14 +156,15 @@ class LogRecovery {
   // The positions at which the disk has reported a read error.
   std::vector<LogPosition> unreadable_;
 
-  // True if the node is still under repair. A log that replaces a damaged log begins in this state.
-  // The flag is cleared when recovery reads the record that marks the repair as complete.
+  // True if the node has replaced a damaged log with a new one, and still needs the lost entries
+  // from the leader. Recovery clears the flag when it reads the record that marks this repair as
+  // complete.
   bool repairing_ = false;
   // The number of the last batch that was replayed.
   uint64_t last_batch_ = 0;
 
-  // The position of the newest valid header, and the term and the vote in this header. If the log
-  // is damaged, the new log that replaces it begins with this term and vote.
+  // The newest valid header found in the log so far: its position, and the term and vote that it
+  // stores. If the log is damaged, its replacement begins with this term and vote.
   LogPosition newest_;
   HardState newest_hard_state_;
   // The highest batch number in any valid header.
@@ -200,8 +205,9 @@ Recovered LogRecovery::run(LogTail& tail) {
 
 // ---- Damage, and what is needed for a repair ----
 
-// Called for each header that recovery finds, with its position `at`. Remembers the term and vote
-// of the newest header, and the highest batch number. For a segment header, `batch` is 0.
+// Keeps track of the newest term and vote in the log, and of the highest batch number. Called for
+// the header of each segment file and of each batch of entries. `at` is the header's position. For
+// a segment's header, `batch` is 0.
 void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
   newest_batch_ = std::max(newest_batch_, batch);
   if (at < newest_) return;
@@ -209,8 +215,8 @@ void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64
   newest_hard_state_ = hard_state;
 }
 
-// Reports damage if the disk could not read some part of the log. Read errors in an older log that
-// was already replaced are ignored.
+// Reports damage if the disk could not read some part of the current log. The directory may still
+// contain files of an earlier, damaged log. Read errors in these files are ignored.
 bool LogRecovery::check_readable() {
   for (const LogPosition& place : unreadable_) {
     if (place.segment < files_[first_].number) continue;
@@ -219,8 +225,8 @@ bool LogRecovery::check_readable() {
   return true;
 }
 
-// Reports damage if the log ends before the batch known_batch_, which this node is known to have
-// written.
+// Reports damage if writes are missing at the end of the log. The log is written in numbered
+// batches, and this node is known to have written all batches up to number known_batch_.
 bool LogRecovery::check_reach() {
   if (last_batch_ >= known_batch_) return true;
   return damaged(
@@ -389,8 +395,8 @@ void LogRecovery::check_identity(const SegmentFile& file) {
   result_.identity = found;
 }
 
-// Checks that no segment is missing, and that each segment continues the previous one. Skips files
-// without a valid header, because a crash can leave such a file behind.
+// Checks that none of the log's files (segments) is missing, and that each one continues the
+// previous one. Skips files without a valid header, because a crash can leave such a file behind.
 bool LogRecovery::check_chain() {
   // The first segment of a log can have any number, because compaction removes the oldest segments.
   uint64_t expected_number = files_.empty() ? 1 : files_[first_].number;
@@ -441,8 +447,8 @@ void LogRecovery::find_repair() {
 
 // ---- Replay ----
 
-// Reads the first `length` bytes of the file into content_. If the disk cannot read some of these
-// bytes, content_ contains zeros instead, and their position is added to unreadable_.
+// Reads the first `length` bytes of the file into content_. Each 512-byte piece that the disk
+// cannot read is filled with zeros in content_, and its position is added to unreadable_.
 void LogRecovery::read_range(const SegmentFile& file, uint64_t length) {
   if (disk_.read(file.name, 0, length, content_) == DiskStatus::kOk) return;
   constexpr uint64_t kPieceBytes = 512;
@@ -529,8 +535,9 @@ LogRecovery::Batch LogRecovery::parse_batch(LogPosition at, uint64_t limit) {
     return Batch::kWrong;
   }
   batch_number_ = header.number;
-  // If the header says that the batch is longer than the rest of the file, the batch is incomplete.
-  // This happens when a large batch has to make the file longer, and a crash interrupts the write.
+  // If the header says that this batch of log records extends beyond the end of the file, the batch
+  // is incomplete. This happens when a batch is too large for the preallocated file, and a crash
+  // interrupts the write before the file has grown.
   if (header.body_bytes > rest.size() - consumed) return Batch::kBroken;
   batch_bytes_ = consumed + header.body_bytes;
   const Batch body = parse_body(rest.substr(consumed, header.body_bytes));
@@ -596,9 +603,9 @@ void LogRecovery::apply_batch() {
   if (batch_entries_.empty()) return;
   const LogIndex first = batch_entries_.front().index;
   if (first <= result_.base.index) {
-    // The batch replaces all entries that were recovered so far, so the log now begins with this
-    // batch. The entry before it was removed by compaction, and its term is unknown. Use the term 0
-    // until join_snapshot() sets `base` to the snapshot's last entry.
+    // The entries of this write (batch_entries_) replace all entries that were recovered so far, so
+    // the log now begins at `first`. The entry `first - 1` was removed by compaction, and its term
+    // is unknown. Use the term 0 until join_snapshot() sets `base` to the snapshot's last entry.
     result_.base = EntryMark{first - 1, Term(0), LogTime(0)};
     result_.entries.clear();
   } else {
@@ -611,11 +618,12 @@ void LogRecovery::apply_batch() {
 
 // ---- What follows the last valid batch ----
 
-// Scans content_ for batch headers, from the offset `from` on. Each header says how far the log had
-// been synced when it was written. Stores the highest of these positions in claim_.
+// Finds out how far the log is known to have been synced, and stores the result in claim_. Each
+// batch of writes has a header that says how far the log was synced at that time. The function
+// scans content_ for such headers, starting at the offset `from`, and keeps the highest value.
 //
 // A client's command could imitate a header. So a header is accepted only if it contains its own
-// position and the id of the data directory, which clients do not know.
+// file offset and the id of the data directory, which clients do not know.
 void LogRecovery::collect_claims(const SegmentFile& file, uint64_t from) {
   const std::string_view content = content_;
   for (uint64_t at = from; at + kBatchRecordBytes <= content.size(); at += kRecordAlignment) {
@@ -644,8 +652,9 @@ void LogRecovery::cut(const SegmentFile& file, uint64_t offset, uint64_t bytes) 
                   file.name, offset, last_.index.value());
 }
 
-// Decides what follows the last valid batch: zeros, a write that a crash has interrupted, or
-// damage. Also fills in `tail`.
+// Examines the bytes after the log's last valid batch. Returns true if they are zeros or a write
+// that a crash has interrupted, and false if the log is damaged. Also records in `tail` where the
+// log ends.
 bool LogRecovery::judge_rest(LogTail& tail) {
   tail.end = end_;
   tail.last = last_;
@@ -657,7 +666,8 @@ bool LogRecovery::judge_rest(LogTail& tail) {
   const size_t first = chain_.empty() ? first_ : chain_.back();
   for (size_t i = first; i < files_.size(); ++i) {
     const SegmentFile& file = files_[i];
-    // The segment that was replayed last is still in content_, so it need not be read again.
+    // Read the file into content_, unless it is the segment that was replayed last. That one is
+    // already there.
     if (file.number != end_.segment) read_range(file, file.size);
     const uint64_t from = file.number == end_.segment ? end_.offset : 0;
     const uint64_t rest_bytes = used_bytes(std::string_view(content_).substr(from));
@@ -687,7 +697,8 @@ Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_byt
 
 namespace {
 
-// Returns the LogTail for a new log. The new log replaces the damaged log that `tail` describes.
+// Plans a new, empty log to replace a damaged one. `tail` says where the damaged log ends. The
+// result says where the new log begins, and marks the old files as obsolete.
 LogTail begin_anew(LogTail&& tail) {
   LogTail fresh;
   fresh.repair_owed = true;
@@ -750,8 +761,9 @@ void join_snapshot(const Identity& expected, const std::string& damage, LogTail&
     result.entries.clear();
     tail.reset_owed = true;
   } else if (result.base.index > LogIndex(0) && result.base.term == Term(0)) {
-    // Raft needs the term of the entry just before the log, but that term is unknown here. So let
-    // the log begin right after the snapshot's last entry, whose term is known.
+    // Raft needs the term of the entry that precedes the log's first entry, but that term is
+    // unknown. So drop the entries that the snapshot covers. The preceding entry is then the
+    // snapshot's last one, whose term is known.
     result.entries.erase(
         result.entries.begin(),
         result.entries.begin() + static_cast<std::ptrdiff_t>(covered.index - result.base.index));

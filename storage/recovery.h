@@ -27,16 +27,17 @@
 
 namespace tally {
 
-// Says where the log on the disk ends, and how the class Wal must continue it. Not valid if the
-// outcome of recovery is kRefused.
+// Says where the log on the disk ends, and what else the class Wal must know to append to it. Not
+// valid if recovery has ended with kRefused.
 struct LogTail {
-  // The end of the last valid batch. {0, 0} if the log has no segment yet.
+  // The position just after the last complete and valid write to the log. {0, 0} if the log has no
+  // file yet.
   LogPosition end;
-  // The size of the segment file in which the log ends. 0: the next write must begin a new segment,
-  // because there is none yet or because a crash has left an unfinished write in the last one.
+  // The size of the last file (segment) of the log. The value is 0 if the next write must begin a
+  // new file: either there is none yet, or a crash has left an unfinished write in the last one.
   uint64_t capacity = 0;
-  // The highest number of any segment file, not counting an unused file that was prepared in
-  // advance (see `has_spare`).
+  // Segment files are numbered, and this is the highest number so far. If the next file was created
+  // in advance and is still unused, it does not count (see `has_spare`).
   uint64_t last_number = 0;
   // One segment of the log: its number, and the index of the last log entry before this segment.
   struct Begun {
@@ -47,36 +48,39 @@ struct LogTail {
   std::vector<Begun> begun;
   // The lowest segment number for which a file exists.
   uint64_t first_number = 1;
-  // The highest batch number that this log has ever used, as far as this node or other nodes know.
-  // New batches get higher numbers.
+  // The log is written in numbered batches. This is the highest number known to have been used, and
+  // new batches get higher ones. If the end of the log was lost, the number may come from another
+  // node that remembers it.
   uint64_t last_batch = 0;
   // The newest entry that the log itself contains. A snapshot can cover newer entries.
   EntryMark last;
-  // True if the log lacks the snapshot's last entry, and so does not continue the snapshot. The
-  // next write must then discard the log, and begin a new one right after the snapshot.
+  // True if the log does not fit the snapshot: the last entry that the snapshot covers is not in
+  // the log. The next write must then discard the log, and begin a new one right after the
+  // snapshot.
   bool reset_owed = false;
   // True if the next file of the log (the spare segment) is ready. Its number is last_number + 1,
   // it has the right size, and it contains only zeros.
   bool has_spare = false;
-  // True if the log is damaged. The next write then begins a new log in a new segment.
+  // True if the log is damaged. The next write then begins a new log in a new file.
   bool repair_owed = false;
-  // The numbers of the segments that are left over from earlier, damaged logs. Their files are
-  // removed when the repair of this node is complete.
+  // When a log is damaged, the node begins a new one. These are the numbers of the segment files
+  // that are left over from the damaged logs. The files are removed when the node has recovered its
+  // lost entries.
   std::vector<uint64_t> obsolete;
 };
 
 // Reads the log and finds out whether it is damaged. Blocks until it has finished.
 // - `expected` names the node to which the log must belong.
 // - `segment_bytes` is the size that a new segment file must have.
-// - `known_batch` is the number of a batch that was certainly written. A log that ends before this
-//   batch is damaged.
+// - The log is written in numbered batches, and `known_batch` is one that was certainly written. A
+//   log that ends before this batch is damaged.
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 
-// Checks that the recovered log continues the snapshot in `result`:
-// - If the log lacks the snapshot's last entry, the log is dropped and begins again after the
-//   snapshot.
-// - If entries are missing between the snapshot and the log, the result is kDamaged.
+// Checks that the recovered log fits the snapshot in `result`:
+// - If the log ends before the snapshot's last entry, or has a different entry there, the log is
+//   dropped. It begins again after the snapshot.
+// - If the log begins too late, leaving a gap after the snapshot, the result is kDamaged.
 //
 // `expected` is the identity of the node. `damage` describes the newer snapshots that were skipped
 // as damaged, if any.

@@ -10,8 +10,9 @@
 namespace tally {
 namespace {
 
-// Returns how many zeros are written at once when the next segment file is prepared. The chunks are
-// small because the log uses the same disk, and a sync of the log may have to wait for one chunk.
+// Each new file of the log is filled with zeros in advance, one chunk at a time. Returns the size
+// of a chunk. Chunks are small because a sync of the log may have to wait until the disk has
+// written one.
 constexpr uint64_t fill_chunk_bytes(uint64_t segment_bytes) {
   constexpr uint64_t kMost = uint64_t{128} << 10;
   return std::min(kMost, segment_bytes / 4);
@@ -33,8 +34,8 @@ void SegmentFiles::start(const LogTail& tail) {
 // ---- Adding segments
 
 uint64_t SegmentFiles::add(const LogPosition& log_end, LogIndex last_before) {
-  // Use the next free number. Looking at the existing files (last_number_) is not enough, because a
-  // large write may already have added segments that have no file yet.
+  // Give the new segment the next free number. The number of the newest file (last_number_) is not
+  // enough to find it. A large write can add several segments to the log before their files exist.
   const uint64_t number = std::max(last_number_, log_end.segment) + 1;
   begun_.push_back({number, last_before});
   return number;
@@ -61,7 +62,8 @@ void SegmentFiles::prepare_spare(const LogPosition& log_end) {
   }
 }
 
-// Returns true if it is time to write more zeros to the next segment file.
+// Returns true if it is time to write more zeros to the next log file. Each log file is filled with
+// zeros before it is used, because a file that does not grow is faster to sync.
 //
 // Writing all the zeros at once could delay a sync of the log by almost a second, so they are
 // written little by little as the log grows. The aim is to have the next file ready when the
@@ -91,8 +93,8 @@ void SegmentFiles::fill_spare() {
 
 // Removes one segment file that is no longer needed, if there is one.
 //
-// A crash can leave behind a segment file without a valid header. Such a file is removed after the
-// segment before it.
+// A crash can leave a file without a valid header in the middle of the log. Such a file gets no
+// special treatment: it is removed in its turn, once the older files are gone.
 void SegmentFiles::maybe_remove() {
   if (removing_ != Removing::kNothing) return;
   if (!obsolete_.empty()) {
@@ -116,20 +118,21 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
                                                 const LogPosition& log_end) {
   if (token == kGiveBack) return Result::kNothing;
   if (token == kCreate && status == DiskStatus::kExists) {
-    // An earlier start of this node was interrupted and has left this file behind. Its content is
-    // not needed.
+    // The file for the next part of the log already exists, because the node was stopped while
+    // preparing it. It holds no log entries, so empty it and use it again.
     disk_.truncate(spare_name_, 0, kTruncate);
     return Result::kNothing;
   }
-  // These calls only prepare the next segment file, which holds no data yet. If one of them fails
-  // because the disk is full, it can simply be repeated later. A failed sync, in contrast, is never
-  // safe to repeat.
+  // These calls only prepare the next log file, which holds no data yet. If one of them fails
+  // because the disk is full, it can simply be repeated later. A failed sync is never safe to
+  // repeat, because the operating system may already have discarded the unwritten data.
   const bool can_repeat =
       token == kCreate || token == kTruncate || token == kFill || token == kRename;
   if (status == DiskStatus::kNoSpace && can_repeat) {
     spare_ = Spare::kNoRoom;
-    // The disk is full, so give back the space of the half-prepared next segment file. A snapshot
-    // may need this space, and only a snapshot allows old log entries to be deleted.
+    // The disk became full while the next log file was being filled with zeros. Truncate that file
+    // to free its space. A snapshot may need the space, and only a snapshot allows old log entries
+    // to be deleted.
     if (spare_filled_ > 0) disk_.truncate(spare_name_, 0, kGiveBack);
     return Result::kNothing;
   }

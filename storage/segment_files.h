@@ -24,7 +24,8 @@ class SegmentFiles {
   // REQUIRES: `disk` outlives this object.
   SegmentFiles(Disk& disk, uint64_t segment_bytes) : disk_(disk), segment_bytes_(segment_bytes) {}
 
-  // Takes over the files that recovery has found. Call this once, before all other functions.
+  // Initialises this object with the existing log files, which were found on the disk at start-up.
+  // Call this once, before all other functions.
   void start(const LogTail& tail);
 
   // ---- Adding segments
@@ -40,8 +41,9 @@ class SegmentFiles {
   // Opens the next segment file for writing. Returns false if the file is not ready yet. In that
   // case, call this function again when on_disk_done() has returned kReady.
   bool open_next(const LogPosition& log_end);
-  // Continues to fill the next segment file with zeros, if more zeros are due. Call this right
-  // after each sync of the log, so that the sync does not have to wait for the zeros.
+  // Continues to prepare the next segment file. To make later syncs faster, the file is filled with
+  // zeros in advance, little by little as the log grows. Call this right after each sync of the
+  // log, because just before a sync, the extra writes would delay it.
   void prepare_spare(const LogPosition& log_end);
 
   // ---- Removing segments
@@ -52,7 +54,7 @@ class SegmentFiles {
   // Returns true if the files of an old, damaged log still exist. They must stay until this node
   // has been repaired.
   bool has_obsolete() const { return !obsolete_.empty(); }
-  // Removes one segment that is no longer needed, if there is one. The removal is durable when
+  // Removes one log file that is no longer needed, if there is one. The removal is durable when
   // on_disk_done() returns kRemoved.
   void maybe_remove();
 
@@ -60,19 +62,20 @@ class SegmentFiles {
 
   // Returns true if the disk has no room for the next file of the log (the spare segment).
   bool lacks_room() const { return spare_ == Spare::kNoRoom; }
-  // Tries again to prepare the next file of the log (the spare segment).
+  // Tries again to prepare the next file of the log, after a full disk has made the last attempt
+  // fail.
   // REQUIRES: lacks_room().
   void try_again() { create_spare(); }
 
   // ---- Disk calls
 
-  // The lowest token that SegmentFiles uses for its disk calls. Wal, SegmentFiles and SnapshotStore
-  // share one Disk, so each has its own range of tokens. Wal's tokens are below those of
-  // SegmentFiles, and SnapshotStore's are above them.
+  // The lowest token that SegmentFiles uses. A token is a number that identifies a disk call when
+  // it completes. Wal, SegmentFiles and SnapshotStore share one Disk, so each has its own range of
+  // tokens: Wal the lowest, SegmentFiles the middle one, and SnapshotStore the highest.
   static constexpr DiskToken kFirstToken = 16;
   enum class Result : uint8_t {
     kNothing,
-    // The next file of the log (the spare segment) is ready.
+    // The next file of the log has been prepared, and entries can now be written to it.
     kReady,
     // A segment was removed.
     kRemoved,
@@ -105,8 +108,8 @@ class SegmentFiles {
   // - kReady: the log can use the file.
   // - kNoRoom: the disk has no room for the file.
   enum class Spare : uint8_t { kNone, kPreparing, kPaused, kReady, kNoRoom };
-  // Says which segment is being removed: none, the oldest segment of the log, or the first one in
-  // obsolete_.
+  // Says which log file is being removed: none, the oldest file of the current log, or a file left
+  // over from a damaged log (the first in obsolete_).
   enum class Removing : uint8_t { kNothing, kOldest, kObsolete };
 
   bool spare_is_due(const LogPosition& log_end) const;
@@ -121,21 +124,22 @@ class SegmentFiles {
 
   uint64_t open_number_ = 0;
   std::string open_name_;
-  // How many bytes of the current segment were already used when the node started, or 0 if the
-  // segment was opened later. The fuller the segment was, the faster the next one must be prepared
-  // (see spare_is_due()).
+  // How many bytes of the current log file were already used when the node started, or 0 if the
+  // node began this file later. The less room was left, the faster the node must get the next file
+  // ready (see spare_is_due()).
   uint64_t resumed_at_ = 0;
   // The number of the log's newest segment file. The spare segment, which is prepared in advance
   // and not in use yet, has the number last_number_ + 1.
   uint64_t last_number_ = 0;
 
   Spare spare_ = Spare::kNone;
-  // How many bytes of zeros have been written to the spare segment.
+  // The next log file is prepared in advance by filling it with zeros. This is how many bytes of
+  // zeros have been written to it so far.
   uint64_t spare_filled_ = 0;
   // The temporary name of the next log file while it is being filled with zeros.
   std::string spare_name_;
-  // A block of zeros, which is written to the spare segment again and again until the segment is
-  // full.
+  // A block of zeros. It is written again and again to fill the next log file before that file is
+  // needed.
   std::string zeros_;
 
   // All segments of the log, oldest first.
@@ -144,8 +148,8 @@ class SegmentFiles {
   uint64_t first_number_ = 1;
   // Entries up to this index are no longer needed, so their segments may be removed.
   LogIndex released_;
-  // When a node finds its log damaged, it begins a new log. These are the numbers of the old
-  // segments. Their files are removed when the node's repair is complete.
+  // The numbers of the files (segments) of an old, damaged log, which the node has replaced with a
+  // new log. These files are removed when the node has got its lost entries back.
   std::deque<uint64_t> obsolete_;
   Removing removing_ = Removing::kNothing;
 };

@@ -21,8 +21,8 @@ constexpr size_t kEndBytes = record_bytes(0);
 // A new snapshot file is synced each time it has grown by this many bytes. Otherwise, a lot of
 // unsynced data could pile up and delay the syncs of the log, which uses the same disk.
 constexpr uint64_t kSyncBytes = uint64_t{1} << 20;
-// Disk calls with this token or a higher one read pieces for read_piece(). All other calls have
-// lower tokens.
+// Each disk call is identified by a number, its token. The calls that read_piece() makes have this
+// token or a higher one. All other calls have lower tokens.
 constexpr DiskToken kFirstRead = DiskToken{1} << 62;
 
 void append_header(const Identity& identity, const EntryMark& last, std::string& out) {
@@ -164,8 +164,8 @@ void SnapshotStore::start(const Identity& identity, StorageClient* client) {
 void SnapshotStore::begin(const EntryMark& last) {
   CHECK(!newest_ || last.index >= newest_->last.index, "a snapshot up to {} after one up to {}",
         last.index.value(), newest_->last.index.value());
-  // The previous snapshot may have a disk call in flight that still uses the buffer. In that case
-  // the new snapshot gets a buffer of its own.
+  // The disk may still be writing data of the previous snapshot from the buffer. In that case, keep
+  // that buffer alive, and give the new snapshot another one.
   if (in_flight_) {
     retired_.emplace(generation_, std::move(buffer_));
     buffer_ = std::make_unique<std::string>();
@@ -369,9 +369,8 @@ void SnapshotStore::on_read(DiskToken token, DiskStatus status) {
   std::string data(whole ? record.payload : std::string_view());
   const SnapshotId id = found->id;
   const uint64_t piece = found->piece;
-  // Mark this read as complete by clearing its token. Reads are removed only from the front of
-  // reads_, so a read that completes out of order stays there until all earlier reads have
-  // completed.
+  // A token of 0 marks a finished element of reads_. Elements are removed only from the front, so
+  // one that finishes early stays until all elements before it have finished, too.
   found->token = 0;
   while (!reads_.empty() && reads_.front().token == 0) reads_.pop_front();
   client_->on_snapshot_read(id, piece, std::move(data));

@@ -30,7 +30,8 @@ namespace tally {
 inline constexpr uint64_t kSnapshotFormatVersion = 1;
 
 std::string snapshot_name(LogIndex last);  // 1 gives "snapshot-0000000000000001"
-// Returns the index in the name of a snapshot file, or nullopt for every other name.
+// Returns the log index in the name of a snapshot file, such as 1 for "snapshot-0000000000000001".
+// Returns nullopt for every other name.
 std::optional<LogIndex> snapshot_index(std::string_view name);
 
 // The content of a snapshot file, as parse_snapshot() returns it.
@@ -41,12 +42,13 @@ struct SnapshotContent {
   Identity identity;
   SnapshotId id;
   std::vector<std::string> pieces;
-  // The offsets of the pieces in the file, followed by the offset of the record that ends the file.
+  // offsets[i] is the position of pieces[i] in the file. One extra offset at the end gives the
+  // position of the file's final record.
   std::vector<uint64_t> offsets;
 };
-// Reads the first record of a snapshot file. It contains the version of the format, the node to
-// which the file belongs, and the last log entry that the snapshot covers. Stores these values in
-// `content`. Returns what is wrong with the record, or an empty string.
+// Parses the first record of a snapshot file into `content`. This record contains the format
+// version, the node to which the file belongs, and the last log entry that the snapshot covers.
+// Returns an empty string on success, and otherwise an error message.
 std::string parse_snapshot_header(const RecordView& record, SnapshotContent& content);
 // Parses `bytes`, a whole snapshot file, into `content`. Returns an empty string on success, and
 // otherwise a message that says what is wrong and where.
@@ -76,12 +78,13 @@ class SnapshotStore {
   const std::optional<SnapshotId>& newest() const { return newest_; }
   void read_piece(const SnapshotId& id, uint64_t piece);
 
-  // Wal and SnapshotStore use the same Disk. Disk calls with this token or a higher one belong to
-  // the SnapshotStore.
+  // Wal and SnapshotStore use the same Disk, and tell their calls apart by a number, the token.
+  // Calls with this token or a higher one belong to the SnapshotStore.
   static constexpr DiskToken kFirstToken = 1 << 8;
   void on_disk_done(DiskToken token, DiskStatus status);
-  // Returns true if `token` belongs to a sync of a snapshot, including an abandoned one. Wal needs
-  // to know this, because it stops the log after any failed sync.
+  // Returns true if the disk call identified by `token` syncs a snapshot file, even if that
+  // snapshot has since been abandoned. Wal needs to know this, because it must stop writing the log
+  // after any failed sync.
   static bool is_sync(DiskToken token);
 
  private:
@@ -109,7 +112,8 @@ class SnapshotStore {
     std::string bytes;
   };
 
-  // Records that a disk call is about to begin, and returns the token for that call.
+  // Records that a disk call is about to begin. Returns the number that will identify this call
+  // when the disk reports its completion.
   DiskToken token_for(Step step) {
     in_flight_ = true;
     return kFirstToken + (generation_ << 8) + static_cast<DiskToken>(step);
@@ -137,15 +141,15 @@ class SnapshotStore {
 
   // ---- The snapshot that is being written
 
-  // Numbers the attempts to write a snapshot. Each disk call carries this number in its token, so
-  // that the store can ignore late results that belong to an abandoned attempt.
+  // The number of the current attempt to write a snapshot. Each disk call is tagged with this
+  // number, so that the store can ignore late results that belong to an abandoned attempt.
   uint64_t generation_ = 0;
   // True if the temporary file exists. It contains the new snapshot, and is renamed when the
   // snapshot is complete.
   bool created_ = false;
   SnapshotId writing_;
   std::vector<uint64_t> writing_offsets_;
-  // True: a disk call for the snapshot that is being written has not completed yet.
+  // True while the store is writing a snapshot and waits for one of its disk calls to complete.
   bool in_flight_ = false;
   // The data of the disk call in flight.
   std::unique_ptr<std::string> buffer_ = std::make_unique<std::string>();
@@ -153,14 +157,16 @@ class SnapshotStore {
   uint64_t offset_ = 0;
   // How many bytes have been written since the last sync.
   uint64_t unsynced_bytes_ = 0;
-  // When a snapshot file is complete, the store reads it again to check it. This is the number of
-  // records that it has read so far.
+  // How many records the store has read back so far from the snapshot file that it has just
+  // written. It reads each finished file back to check it.
   uint64_t read_back_count_ = 0;
-  // The hash of all snapshot pieces that the store has read again so far.
+  // The store checks a finished snapshot file by reading it back. This is the hash of the pieces
+  // that it has read so far.
   uint64_t read_back_hash_ = 0;
 
-  // The buffers of abandoned snapshots that the disk is still using. Each buffer must stay alive
-  // until its disk call completes. The map is indexed by the generation_ of the snapshot.
+  // If the store gives up writing a snapshot, a disk call may still be using its buffer. The buffer
+  // is kept alive here until that call completes. The key is the number of the attempt to write the
+  // snapshot (generation_).
   std::map<uint64_t, std::unique_ptr<std::string>> retired_;
 
   // The reads that are in progress. The disk writes the data of each read into Read::bytes, so the

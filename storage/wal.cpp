@@ -54,9 +54,9 @@ void Wal::write(const StorageWrite& write) {
   CHECK(!busy_, "a second write in flight");
   busy_ = true;
   if (!failure_.empty()) {
-    // The log has already failed, so this write must fail too. The failure must not be reported
-    // before write() returns. So start a harmless disk call, and report the failure when that call
-    // completes.
+    // The log has already failed, so this write must fail too. The caller expects the result in a
+    // later callback, and not during this call. So start a harmless disk operation, and report the
+    // failure when it completes.
     disk_.sync_directory(kRefusal);
     return;
   }
@@ -67,8 +67,8 @@ void Wal::write(const StorageWrite& write) {
 
 // ---- Encoding ----
 
-// Encodes `write` and splits it into parts_, with one part for each disk write. Advances end_ past
-// the last part.
+// Encodes `write` as bytes, and splits them into parts_. Each part will be written to disk by a
+// separate call. Moves end_, the end of the log, past the last part.
 void Wal::encode(const StorageWrite& write) {
   buffer_.clear();
   parts_.clear();
@@ -96,8 +96,8 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   size_t last = first;
   for (; last < write.entries.size(); ++last) {
     const uint64_t bytes = record_bytes(write.entries[last].data.size());
-    // A batch has at least one entry, so an entry that is larger than the limits gets its own
-    // batch.
+    // Always take the first entry, even if it exceeds bytes_max. Such an entry gets a batch of its
+    // own.
     if (last > first && kBatchRecordBytes + body_bytes + bytes > bytes_max) break;
     body_bytes += bytes;
   }
@@ -105,8 +105,9 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   Part part;
   part.begin = buffer_.size();
   const LogPosition proven = end_;
-  // Begin a new segment if the batch does not fit into the current one. If the current segment is
-  // still empty, a new one would have no more room, so let the batch make the file longer instead.
+  // Begin a new segment file if the batch does not fit into the current one. The exception is a
+  // segment that is still empty, because a new one would have no more room. In that case, the file
+  // grows to hold the batch.
   const bool fits = end_.offset + kBatchRecordBytes + body_bytes + reserved <= capacity_ ||
                     (capacity_ > 0 && end_.offset == kSegmentRecordBytes);
   if (!fits) encode_segment_header();
@@ -148,7 +149,8 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
 // Decides whether this write must discard the whole log because a snapshot has replaced it. If so,
 // returns the snapshot's last entry, after which the new log begins. Otherwise, returns nullopt.
 //
-// Either `write` or recovery can ask for the log to be discarded.
+// The log is discarded if write.reset is set, or if the node found at startup that the log lacks
+// the snapshot's last entry.
 std::optional<EntryMark> Wal::reset_of(const StorageWrite& write) {
   const std::optional<EntryMark> reset = write.reset ? write.reset : reset_owed_;
   reset_owed_.reset();
@@ -205,8 +207,8 @@ void Wal::compact(LogIndex base) {
 }
 
 void Wal::maybe_remove_segment() {
-  // During a repair, no file is removed. If the node restarts before the repair is complete,
-  // recovery needs the files to recognise that the log was damaged.
+  // Remove no file while a damaged log is being repaired. If the node restarts before the repair is
+  // complete, recovery needs the old files to recognise that the log was damaged.
   if (repairing_ || !failure_.empty()) return;
   // Usually, nothing is removed while a write is in flight. The write may contain the first batch
   // of the next segment. If the oldest segment were removed before this batch is durable, a crash
@@ -243,9 +245,9 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
   }
   const Token token = static_cast<Token>(disk_token);
   if (token == kLogWrite && status == DiskStatus::kNoSpace) {
-    // The disk is full, so wait until try_again() repeats the write. Repeating a write is safe,
-    // because its data has not been acknowledged yet. A failed sync, in contrast, always stops the
-    // log.
+    // The disk is full, so wait until try_again() repeats the write. Nothing is lost by this,
+    // because the node has not told anybody yet that the data is stored. Only a write is repeated
+    // in this way. If a sync fails, the code below stops the log.
     log_waits_ = true;
     return;
   }
@@ -257,7 +259,8 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
   on_log_done(token);
 }
 
-// Handles the completion of a disk call that segments_ has made.
+// Called when a disk call that manages the log's segment files has finished, such as a call that
+// prepares or removes a file.
 void Wal::on_segment_done(DiskToken token, DiskStatus status) {
   switch (segments_.on_disk_done(token, status, end_)) {
     case SegmentFiles::Result::kNothing: return;
@@ -278,8 +281,9 @@ void Wal::try_again() {
   if (!failure_.empty()) return;
   const uint64_t free_bytes = disk_.free_bytes();
   if (log_waits_ && free_bytes > 0) {
-    // Write the same bytes to the same position again. The first attempt may have written a part of
-    // them, but they were never synced.
+    // The last write failed because the disk was full, and now there is room. Write the same bytes
+    // to the same position again. This is safe even if the failed write stored some of them,
+    // because they were never synced.
     log_waits_ = false;
     write_part();
   }

@@ -37,8 +37,9 @@
 
 namespace tally {
 
-// Returns how many bytes are reserved at the end of each segment file. Only the term, the vote and
-// no-op entries may use this space, so that elections still work when the disk is full.
+// Returns how many bytes are reserved at the end of each segment file, so that elections still work
+// when the disk is full. This space is only for what an election writes: the term, the vote, and
+// the new leader's no-op entry.
 constexpr uint64_t segment_reserve_bytes(uint64_t segment_bytes) {
   constexpr uint64_t kMost = uint64_t{64} << 10;  // enough for some hundred hard states
   return segment_bytes / 4 < kMost ? segment_bytes / 4 : kMost;
@@ -47,12 +48,13 @@ constexpr uint64_t segment_reserve_bytes(uint64_t segment_bytes) {
 struct WalConfig {
   // The size of a segment file. It must be at least kSegmentBytesMin.
   uint64_t segment_bytes = uint64_t{64} << 20;
-  // The largest size of a batch, which is what the node writes and syncs at once. A larger write is
-  // divided into several batches.
+  // The largest size of a batch. A batch is the data that the node writes to its log and then syncs
+  // in one go. If there is more data to write, it is divided into several batches.
   uint64_t batch_bytes_max = uint64_t{4} << 20;
-  // The number of a batch that this node is known to have written, or 0. The number comes from the
-  // file NODE or from another node. If the log ends before this batch, recovery treats it as
-  // damaged. This happens, for example, if somebody has restored an old backup.
+  // The log is written in numbered batches, and is known to have reached this number. 0: nothing is
+  // known. The number comes from outside the log: from another node, or from the file named NODE in
+  // the data directory. If the log ends earlier, for example because somebody has restored an old
+  // backup, recovery treats the log as damaged.
   uint64_t known_batch = 0;
 };
 
@@ -67,12 +69,13 @@ class Wal final : public Storage, private DiskClient {
   // empty, the first write() stores `expected` in it.
   Recovered recover(const Identity& expected, StorageClient* client) override;
 
-  // Writes `write` to the log, and tells the client when it is durable. Once a disk call has
+  // Writes `write` to the log, and tells the StorageClient when it is durable. Once a disk call has
   // failed, all later writes fail too.
   //
   // A write that fits into one batch is atomic: after a crash, recovery finds all of it or nothing.
-  // A larger write is split into several batches (see batch_bytes_max). A crash may then lose the
-  // later batches, but never leaves old entries after new ones.
+  // A larger write is split into several batches (see batch_bytes_max), and a crash may lose the
+  // later ones. Even then, the surviving new entries are never followed by old entries that the
+  // write was meant to replace.
   void write(const StorageWrite& write) override;
 
   void begin_snapshot(const EntryMark& last) override { snapshots_.begin(last); }
@@ -82,15 +85,15 @@ class Wal final : public Storage, private DiskClient {
   void read_piece(const SnapshotId& id, uint64_t piece) override {
     snapshots_.read_piece(id, piece);
   }
-  // Removes segment files that contain only entries up to `base`, beginning with the oldest file.
-  // The removal of a file is durable before the next file is removed.
+  // Removes the segment files that contain only entries up to `base`, oldest first. Each removal is
+  // made durable before the next one begins, so that a crash cannot leave a gap in the log.
   void compact(LogIndex base) override;
 
   bool is_full() const override { return segments_.lacks_room() || log_waits_; }
   void try_again() override;
 
-  // Returns how many bytes must be free on the disk before the log can continue. 0: the disk is not
-  // full.
+  // If the disk is full, returns how many bytes must be free before the log can be written again.
+  // Otherwise, returns 0.
   uint64_t room_needed_bytes() const;
   // Returns the number of the newest durable batch, or 0 if nothing was ever written. The number
   // grows with every write. It is never reset, not even when the node restarts or replaces a
@@ -101,11 +104,12 @@ class Wal final : public Storage, private DiskClient {
   LogPosition end() const { return end_; }
 
  private:
-  // The tokens that identify Wal's own disk calls. Wal passes a token with each call, and the disk
-  // hands it back when the call completes. At most one of these calls is in flight at a time.
+  // Tokens that tell Wal which of its disk calls has completed. Wal passes a token with each call,
+  // and the disk hands it back at the end. At most one call with one of these three tokens is in
+  // flight at a time.
   enum Token : DiskToken { kLogWrite = 1, kLogSync, kRefusal };
-  // One disk write, which contains one batch. If the batch begins a new segment, the segment's
-  // header comes first. The bytes are in buffer_, from the position `begin` on.
+  // One disk write, which contains a batch of log entries. If it is the first write to a segment
+  // file, it begins with the file's header. The bytes to write start at buffer_[begin].
   struct Part {
     LogPosition at;
     size_t begin = 0;
@@ -130,14 +134,15 @@ class Wal final : public Storage, private DiskClient {
 
   Disk& disk_;
   const WalConfig config_;
-  // The client that is told when a write has completed. Set by recover().
+  // The object to notify when a write has completed. Set by recover().
   StorageClient* client_ = nullptr;
-  // True if recover() has read the log and has not refused it. Only then may the log be written.
+  // True once recover() has read the log and found that this node can use it, if necessary after a
+  // repair. Only then may the log be written.
   bool writable_ = false;
-  // True while a damaged log is being repaired. It is cleared as soon as Wal begins the write that
-  // ends the repair.
+  // True while a damaged log is being repaired. It becomes false when the write that ends the
+  // repair begins, without waiting for that write to complete.
   bool repairing_ = false;
-  // True if the log is damaged, so that the next batch must begin a new log.
+  // True if the log is damaged. The next write must then begin a new log.
   bool repair_owed_ = false;
   // True while a write is in flight.
   bool busy_ = false;
@@ -145,29 +150,32 @@ class Wal final : public Storage, private DiskClient {
   // writes. Empty if there was no failure.
   std::string failure_;
 
-  // These variables describe the log as it will be after all writes that were encoded so far, even
-  // if the writes are not durable yet.
+  // These variables describe the log including all writes that have been prepared for the disk so
+  // far, even those that are not durable yet.
   Identity identity_;
   HardState hard_state_;
   uint64_t last_batch_ = 0;  // the number of the newest batch
   EntryMark last_;           // the newest entry
-  // Set if recovery has found that the log lacks the snapshot's last entry. The next write then
-  // discards the log, and begins a new one after that entry, which is stored here.
+  // If set, the next write must discard the log, and begin a new log after this entry. Recovery
+  // sets it to the snapshot's last entry if the log does not contain that entry.
   std::optional<EntryMark> reset_owed_;
   // The position of the next batch.
   LogPosition end_;
-  // The size in bytes of the segment in which the log ends. If it is 0, the next batch must begin a
-  // new segment.
+  // The size in bytes of the segment file in which the log ends. 0 means that the next batch must
+  // begin a new segment: there is none yet, or a crash has left an unfinished write in the last
+  // one.
   uint64_t capacity_ = 0;
   // The number of the newest batch that is durable.
   uint64_t durable_batch_ = 0;
   SegmentFiles segments_;
   SnapshotStore snapshots_;
 
-  // The encoded write that is in flight. The same buffers are used for every write.
+  // buffer_ holds the bytes that are being written to the log, and parts_ divides them into
+  // separate disk writes. Both are reused for every write to the log.
   std::string buffer_;
   std::vector<Part> parts_;
-  // The position in parts_ of the part that is being written.
+  // Writing buffer_ can take several disk writes, which are listed in parts_. This is the index of
+  // the one in progress.
   size_t part_ = 0;
   // True while a write to the log is waiting because the disk was full. try_again() repeats the
   // write as soon as the disk has room.

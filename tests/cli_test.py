@@ -36,11 +36,12 @@ TALLYSIM = str(BIN / "tallysim")
 
 OK, VIOLATION, USAGE, ENVIRONMENT, UNDECIDED = range(5)
 
-# Options that make a run small, so that it takes about 20 ms. Many tests also check that tallysim
-# includes these options when it prints the command for repeating a run.
+# Options that make a run small, so that it takes about 20 ms. They also serve as sample options:
+# when tallysim prints the command for repeating a run, many tests check that the command contains
+# them.
 SMALL = ["--set", "workload.names=3"]
-# This parameter allows fewer events than any run needs. So the simulator reports every run as a
-# violation of the kind `hang`.
+# Limits a run to 1000 events, which is too few for any run to finish. So the simulator reports
+# every run as a violation of the kind `hang`.
 HANGS = ["--set", "event_count_max=1000"]
 # With these parameters, the run of seed 1 takes several seconds.
 LONG = ["--set", "duration_ms=2000000", "--set", "event_count_max=1000000000"]
@@ -197,7 +198,8 @@ class CliTest(unittest.TestCase):
         for first in range(1, 40):
             ran = Ran("sweep", "--seeds", f"{first}..{first + 5}", "--json", "--set",
                       "raft.heartbeat_ms=60", *SMALL)
-            # Look for a range of seeds in which the first seed can run, but a later one cannot.
+            # Look for a range in which the first seed's election timeout is long enough for the
+            # heartbeat interval, but a later seed's is too short.
             if ran.code == UNDECIDED:
                 break
         self.assertEqual(ran.code, UNDECIDED, ran.err)
@@ -207,8 +209,8 @@ class CliTest(unittest.TestCase):
 
     def test_scenarios(self):
         self.expect_usage(Ran("run", "--scenario", "no-such-story"), "no-such-story", "list")
-        # A shell script may pass an empty name by mistake, because one of its variables is not set.
-        # The program must then report an error. It must not run anything else instead of the
+        # A shell script may pass an empty scenario name by mistake, because one of its variables is
+        # not set. The program must then report an error, and must not fall back to a default
         # scenario.
         for command in (["run", "--scenario"], ["sweep", "--seeds", "1..2", "--scenario"]):
             self.expect_usage(Ran(*command, ""), "names nothing")
@@ -552,8 +554,9 @@ class CliTest(unittest.TestCase):
             return ran.stdout
 
         told = replay("a.capsule", text)
-        # The program `disturbed` was built with the patch tests/sim/one-byte.patch, which makes
-        # event 1500 happen one nanosecond later.
+        # The replay must report where it begins to differ from the recorded run. It uses the
+        # program `disturbed`, a simulator in which event 1500 happens one nanosecond later (see
+        # tests/sim/one-byte.patch).
         self.assertIn("from event 1500 on", told)
         before, today = re.search(r"  event 1499, in both: at (\d+) ns: .*\n"
                                   r"  event 1500, today:   at (\d+) ns: ", told).groups()
@@ -618,9 +621,9 @@ class CliTest(unittest.TestCase):
         changed = self.capsule().replace("heartbeat_ms: 5", "heartbeat_ms: 6")
         other = self.write("b.capsule", changed)
         ran = Ran("diverge", a, other)
-        # The second file is a copy of the first, with only the heartbeat interval edited. So
-        # `diverge` finds no recorded event that differs. It must still warn that the files describe
-        # different runs.
+        # The two files contain the same recorded events, because only the heartbeat interval was
+        # edited in the copy. So `diverge` finds no event that differs. It must still warn that the
+        # files describe different runs.
         self.assertEqual(ran.code, OK)
         self.assertIn("not the same run:", ran.out)
         self.assertIn("heartbeat_ms: 6", ran.out)
@@ -659,8 +662,9 @@ class CliTest(unittest.TestCase):
             self.assertEqual([part("auto", **task) for task in tasks], thirds, tasks)
         self.assertEqual([part("auto/3", **task) for task in slurm(1, 3)], thirds)
         self.assertEqual(part("auto/3", JOB_COMPLETION_INDEX="1"), thirds[1])
-        # A user may submit just one task of a Slurm array job again. The new job has only this
-        # task, but the task keeps its id, and must run the same seeds as before.
+        # In a Slurm array job, each task runs its own share of the seeds. If a user resubmits a
+        # single task, it is the only task of the new job. But it keeps its id, and must run the
+        # same seeds as before.
         self.assertEqual(part("auto/3", **slurm(3, 3)[0]), thirds[2])
 
         def refused(shard, *named, **environment):
@@ -720,8 +724,8 @@ class CliTest(unittest.TestCase):
         fine = self.write("fine.json",
                           Ran("sweep", "--seeds", "10..20", "--shard", "2/11", "--json").out)
         self.assertEqual(merge(fine).returncode, UNDECIDED)
-        # The file `fine` contains a seed that also occurs in `paths`. This is not a duplicate,
-        # because it was run with different flags, so the merge must accept it.
+        # The sweep in fine.json shares a seed with the sweeps in `paths`, but ran with different
+        # flags. The merge must not reject this seed as a duplicate.
         self.assertEqual(merge(*paths, fine).returncode, VIOLATION)
         twice = merge(*paths, paths[0])
         self.assertEqual((twice.returncode, twice.stdout), (USAGE, ""))
@@ -880,7 +884,8 @@ class CliTest(unittest.TestCase):
     def test_a_killed_worker_is_a_crash_and_the_sweep_goes_on(self):
         sweep = self.start_endless_sweep(*LONG)
         killed = self.children(sweep.pid)[0]
-        # It is safe to kill this process: it is a worker of the sweep that this test has started.
+        # It is safe to kill this process: it is a child of the `tallysim sweep` that this test has
+        # started.
         os.kill(killed, signal.SIGKILL)
         first = json.loads(sweep.stdout.readline())
         self.assertEqual(self.interrupt(sweep)["violations"], 1)
@@ -942,7 +947,7 @@ class PlanTest(unittest.TestCase):
                 "behind": []})
             self.assertEqual(plan("promote", "1")["steps"], [])
             # A node can be moved only to an address at which it already answers. So move node 1
-            # from 127.0.0.1 to localhost.
+            # from 127.0.0.1 to localhost, which is another name for the same address.
             address = f"localhost:{cluster.ports[1]}"
             moved = plan("move", "1", address)["steps"]
             self.assertEqual([step["moved"] for step in moved], [[{"id": 1, "address": address}]])
@@ -1019,8 +1024,8 @@ class MistakesTest(unittest.TestCase):
         self.expect("tallyctl --peers 1=x get hits", "--peers: node 1: 'x' has no port")
         self.expect("tallyctl inc hits 1 --min 5 --max 4", "--min 5 is above --max 4")
         self.expect("tallyctl inc hits 1x", "delta: '1x' is not a whole number")
-        # Removing counters requires a prefix. Otherwise, a script would remove all counters if its
-        # variable with the prefix was empty by mistake.
+        # --remove must refuse an empty name prefix, because that matches all counters. Otherwise, a
+        # script that passes an unset variable as the prefix would remove them all.
         self.expect("tallyctl counters '' --remove --yes", "--remove: say which counters")
         self.expect("tallyctl counters a --yes", "--yes requires --remove")
         self.expect(f"tallyctl counters {256 * 'a'}", "the prefix has 256 bytes")

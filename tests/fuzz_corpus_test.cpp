@@ -1,8 +1,8 @@
 // Runs each fuzz target on its stored inputs. This test does not need libFuzzer, so it runs in
 // every build. If an input reveals an error, a CHECK fails or a sanitizer reports it.
 //
-// The stored inputs for damaged data directories have a test of their own, recovery_fuzz_test.cpp.
-// It also changes the inputs at random.
+// The stored inputs for damaged data directories are not run here. recovery_fuzz_test.cpp runs
+// them, and also tries random variations of them.
 #include <gtest/gtest.h>
 
 #include <cstddef>

@@ -150,7 +150,8 @@ class Page(DebuggerTest):
         self.wait_for("faults.length === 1 && earlier !== null")
         self.assertRegex(self.browser.evaluate("faults[0].text"), r"crash n2 for \d+ ms")
         self.assertAlmostEqual(self.browser.evaluate("faults[0].begin"), 400000, delta=10000)
-        # Until the crash, the new run is the same as the old one.
+        # Adding the crash has made the debugger repeat the run. The new run must not differ from
+        # the previous one before the crash begins.
         self.assertGreaterEqual(self.browser.evaluate("earlier.at"),
                                 self.browser.evaluate("faults[0].begin"))
 
@@ -193,8 +194,8 @@ class Page(DebuggerTest):
         self.browser.click("#odds")
         self.wait_for("!isCounting")
         self.assertIn("100 % of the runs fail", self.browser.text(".news"))
-        # Leave the page before the debugger ends. Otherwise its last request would fail, and the
-        # browser would report an error.
+        # Leave the page while the debugger still runs. Otherwise the page's last request to the
+        # debugger would fail, and the browser would report an error.
         self.open("about:blank")
 
     def test_the_tour_leads_through_an_election(self):
@@ -208,8 +209,8 @@ class Page(DebuggerTest):
         self.assertEqual(self.browser.text("#verdict"), "ok")
 
         # The page offers guided tours, in which each step explains one event of a run. Check that
-        # all these events occur. One tour asks the user to cut off the leader first, so the test
-        # adds that fault.
+        # all these events occur. In one tour, they occur only after the user has disconnected the
+        # leader, so the test adds a network partition for that tour.
         for story in range(self.browser.evaluate("STORIES.length")):
             scenario = self.browser.evaluate(f"STORIES[{story}].scenario")
             if self.browser.evaluate(f"STORIES[{story}].steps.some((step) => step.task)"):

@@ -10,9 +10,9 @@
 
 namespace {
 
-// Passes the seed to rapidcheck in the environment variable RC_PARAMS, unless the user has set that
-// variable. This must happen before rapidcheck starts, so it is done while initialising a global
-// variable.
+// Makes rapidcheck use the commit id as its random seed, by setting the environment variable
+// RC_PARAMS. If the user has already set it, it is left unchanged. This must happen before
+// rapidcheck starts, so it is done while initialising a global variable.
 [[maybe_unused]] const bool is_seed_set = [] {
   const uint64_t seed = std::strtoull(tally::commit_id(), nullptr, 16);
   return setenv("RC_PARAMS", ("seed=" + std::to_string(seed)).c_str(), /*overwrite=*/0) == 0;

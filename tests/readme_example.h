@@ -18,11 +18,12 @@ inline std::string hex_of(std::string_view bytes) {
   return hex;
 }
 
-// Returns the bytes of an example in core/README.md, in the same form as hex_of(). The example is
-// the code block after the line "<!-- example: NAME -->". Returns "" if there is no such example.
+// Returns the bytes of an example in core/README.md, as hexadecimal digits without spaces. The
+// example is the code block after the line "<!-- example: NAME -->". Returns "" if there is no such
+// example.
 //
-// Each line of the code block contains an offset, the bytes as pairs of digits, and after two
-// spaces a remark. Only the bytes are returned.
+// The code block has three columns, separated by two spaces: an offset, the bytes and a remark.
+// Only the middle column is returned.
 inline std::string readme_example(std::string_view name) {
   std::ifstream file(TALLY_SOURCE_DIR "/core/README.md");
   const std::string page((std::istreambuf_iterator<char>(file)), {});

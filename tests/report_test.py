@@ -21,8 +21,8 @@ import urllib.parse
 import urllib.request
 
 TALLYSIM = pathlib.Path(os.environ.get("TALLY_BIN_DIR", "build/release/bin")) / "tallysim"
-# A run with an election, a partition and a second leader. It needs more than the 4000 events that
-# are allowed here, so it ends with a violation of the oracle `hang`.
+# A run with an election, a partition and a second leader. It fails on purpose: it needs more than
+# the 4000 events that are allowed here, so the simulator reports the violation `hang`.
 RUN = ["--scenario", "leader-isolated-with-uncommitted-tail", "--set", "event_count_max=4000"]
 
 
@@ -297,7 +297,8 @@ class Sweep(unittest.TestCase):
 
     def test_shows_failures_and_how_to_repeat_them(self):
         failures = self.directory / "my failures"
-        # Two parts of a divided sweep write into the same directory.
+        # Divide the five seeds between two calls of `tallysim sweep`, which both write into the
+        # same directory.
         for part in ("1/2", "2/2"):
             tallysim("sweep", "--seeds", "1..5", "--shard", part, "--jobs", "2", "--out", failures,
                      "--set", "event_count_max=1000")
@@ -488,8 +489,8 @@ class Page(unittest.TestCase):
         selected = self.view()
         self.assertRegex(selected["s"], r"^e\d+$")
         self.assertIn(link.split(" ms")[0], self.browser.text("#details"))
-        # Open the same URL again, as another person would do who received it. It must show the same
-        # moment.
+        # A shared link must show the same moment of the simulated run. To check this, open the
+        # current URL again.
         self.browser.open(self.page, "#" + urllib.parse.urlencode(selected))
         self.assertEqual(self.view(), selected)
         self.assertIn(link.split(" ms")[0], self.browser.text("#details"))
@@ -509,8 +510,9 @@ class Page(unittest.TestCase):
         marks = "[...document.querySelectorAll('#logs tr:last-child i')].map((mark) => mark.title)"
         self.assertRegex(" ".join(self.browser.evaluate(marks)), r"^n\d: written$")
 
-        # At the end of the run, three nodes must have applied the entry. The table shows only the
-        # newest entries, so click "earlier" until it shows them all.
+        # At the end of the run, three nodes must have applied the log entry `index`. The page's
+        # table of log entries shows only the newest ones, so click "earlier" until it shows them
+        # all.
         self.browser.evaluate("goTo(run.lines.at(-1)[0])")
         self.assertEqual(self.browser.evaluate("document.querySelectorAll('#logs tr').length"), 21)
         while self.browser.evaluate("!byId('earlier').hidden"):
@@ -535,7 +537,8 @@ class Page(unittest.TestCase):
         self.browser.at(500, lane, "pointerDown", "pointerUp")
         self.assertRegex(self.view()["s"], r"^n2@\d+$")
         self.assertIn("committed", self.browser.text("#details"))
-        # A click on the middle of an arrow selects the event in which the message was handled.
+        # The page draws each message as an arrow. A click on the middle of the arrow selects the
+        # event in which the message was handled.
         event, names, x, y = self.browser.evaluate("""(() => {
             const middleOf = (message) => {
                 const arrow = arrowOf(message);

@@ -341,7 +341,8 @@ BAD = [
     ("README.md", "FIX" "ME: write this", ["unfinished"]),
     ("README.md", "cd /ho" "me/someone/tally", ["machine-path"]),
     ("core/a.proto", "  map<string, int64> values = 1;", ["proto-map"]),
-    # An `allow` comment has no effect if it gives no reason, or if it names another rule.
+    # An `allow` comment suppresses an error only if it gives a reason and names the rule that is
+    # broken. The first example has no reason, and the second names the wrong rule.
     ("sim/a.cpp", "double share = 0;  // allow(floating-point):", ["floating-point"]),
     ("sim/a.cpp", "double share = 0;  // allow(libm): printed only", ["floating-point"]),
 ]
@@ -384,9 +385,10 @@ def self_test():
     for path, text in GOOD:
         for finding in findings_of(path, text):
             failures.append(f"{path}: {text!r}: wanted nothing, got {finding}")
-    # Some errors show only when a file is read together with its headers. This example has two:
-    # raft.h includes protobuf indirectly, and raft.cpp iterates over an unordered container that is
-    # declared in raft.h.
+    # Some violations of the project's rules show only when a file is read together with its
+    # headers. This example breaks two rules. Raft code must not include protobuf, but raft.h does
+    # so indirectly. Code must not iterate over an unordered container, but raft.cpp iterates over
+    # one that is declared in raft.h.
     with tempfile.TemporaryDirectory() as directory:
         core = pathlib.Path(directory) / "core"
         (core / "raft").mkdir(parents=True)

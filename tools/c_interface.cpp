@@ -16,7 +16,8 @@ struct tally_bytes {
 namespace tally {
 namespace {
 
-// Calls `function` with `arguments` and an empty tally_bytes, and returns what it has appended.
+// Calls `function` with `arguments`, followed by an empty output buffer. Returns the bytes that
+// `function` has written into this buffer.
 template <class Function, class... Arguments>
 std::string bytes_from(Function function, Arguments... arguments) {
   tally_bytes bytes;
@@ -24,7 +25,8 @@ std::string bytes_from(Function function, Arguments... arguments) {
   return std::move(bytes.text);
 }
 
-// A state machine whose functions were written in another language.
+// A state machine that forwards each call to C function pointers, so that users can write its logic
+// in languages other than C++.
 class ForeignMachine final : public SmallStateMachine {
  public:
   explicit ForeignMachine(const tally_machine& functions)

@@ -108,8 +108,8 @@ std::string explain_leftover(const CLI::App& app, const Reached& at, const std::
                      suggestion(flag.substr(flag.find_first_not_of('-')), names, "--"));
 }
 
-// Returns an error message for people. Replaces those messages of CLI11 that are hard to
-// understand.
+// Returns a message that explains `error` to the user. Where the command-line parser CLI11 has a
+// message that is hard to understand, a clearer one is returned instead.
 std::string explain(const CLI::App& app, const Reached& at, const CLI::ParseError& error) {
   for (const std::string& word : app.remaining(/*recurse=*/true)) {
     if (word != "--") return explain_leftover(app, at, word);

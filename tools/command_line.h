@@ -14,8 +14,9 @@ namespace tally::tools {
 // REQUIRES: `app` has a name.
 //
 // Returns nullopt if the program should continue. Otherwise, the program should end with the
-// returned exit code: 0 after --help or --version, or `exit_usage` if the command line is wrong. In
-// this case, an error message was printed to stderr.
+// returned exit code:
+// - 0 after --help or --version.
+// - `exit_usage` if the command line is wrong. An error message has then been printed to stderr.
 //
 // Negative numbers such as -5 are arguments, not flags, so that `tallyctl inc hits -5` works.
 std::optional<int> parse_command_line(CLI::App& app, int argc, char** argv, int exit_usage);

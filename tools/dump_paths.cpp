@@ -37,7 +37,7 @@ bool add_files_of(const fs::path& directory, std::vector<fs::path>& files) {
   return !code;
 }
 
-// Reads a file into `bytes`. Returns false if this fails, and errno contains the reason.
+// Reads a file into `bytes`. On failure, returns false and leaves the reason in errno.
 bool read_file(const fs::path& path, std::string& bytes) {
   std::FILE* file = std::fopen(path.c_str(), "rb");
   if (file == nullptr) return false;

@@ -7,12 +7,12 @@
 
 namespace tally::tools {
 
-// Prints the files in `paths` as text. If a path is a directory, prints its log files in their
-// order, and then its snapshots.
+// Prints the files in `paths` as text. For a directory, prints its log files from oldest to newest,
+// and then its snapshots. Returns an error message if a path cannot be read, and otherwise an empty
+// string.
 //
-// Sets `wrong` to the number of problems that were found. The output marks them with "!!" (see
-// storage/dump.h). A gap in the numbers of the log files is a problem, too. Returns an empty
-// string on success. If a path cannot be read, returns an error message.
+// Sets `wrong` to the number of problems found, such as damaged records or a gap in the numbering
+// of the log files. The output marks each problem with "!!" (see storage/dump.h).
 std::string dump_paths(const std::vector<std::string>& paths, size_t& wrong);
 
 }  // namespace tally::tools

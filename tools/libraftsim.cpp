@@ -38,7 +38,8 @@ class Heap {
 
  private:
   using Pool = std::pmr::unsynchronized_pool_resource;
-  // This header comes before each block of memory that the library gets.
+  // Stored in front of each block of memory that libraft allocates, so that release() knows the
+  // block's size and can detect a double free.
   struct alignas(std::max_align_t) Header {
     size_t size = 0;
     bool is_in_use = true;
@@ -74,13 +75,13 @@ class Libraft final : public sim::System {
   }
 
   void adjust(sim::Params& params) const override {
-    // The library normally uses TCP. A broken connection loses messages, but TCP does not duplicate
-    // or reorder them.
+    // Make the simulated network behave like TCP, which libraft normally uses. A broken connection
+    // can lose messages, but they are never duplicated or reordered.
     params.mutable_network()->set_fifo(true);
     params.mutable_network()->set_duplicate_ppm(0);
     params.mutable_network()->set_replay_ppm(0);
-    // Let the clients keep sending requests until the run ends. Otherwise, the logs of the nodes
-    // might never become equal, because a new libraft leader does not append an entry by itself.
+    // Let the clients keep sending requests until the run ends. The nodes' logs may become equal
+    // only when a new leader appends an entry, and a libraft leader does not append one by itself.
     params.mutable_workload()->set_silent_end(false);
   }
 

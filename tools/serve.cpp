@@ -94,7 +94,8 @@ std::string take(const Flags& flags, ServerOptions& options) {
 // needs them for connections to other nodes, for new connections whose handshake is not complete,
 // for the metrics port, and for log files.
 constexpr size_t kOwnDescriptors = 320;
-// Each group after the first needs this many additional file descriptors for its data directory.
+// The number of file descriptors that are reserved for the data directory of each additional Raft
+// group. kOwnDescriptors already covers the first group.
 constexpr size_t kGroupDescriptors = 20;
 
 size_t own_descriptors(const ServerOptions& options) {

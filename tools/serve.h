@@ -11,7 +11,8 @@
 namespace tally {
 
 // Runs a node that replicates `machine`, until a signal or an error ends it. Returns the exit code
-// of the program. `--help` lists the options. Only counters can be served to Redis clients.
+// of the program. `--help` lists the options. The options for Redis clients work only if `machine`
+// is Tally's state machine for counters.
 // REQUIRES: `machine` is in its initial state, and the process has only one thread.
 int serve(int argc, char** argv, const StateMachine& machine);
 

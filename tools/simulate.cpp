@@ -52,8 +52,8 @@ const CLI::Validator is_named(
     },
     "");
 
-// Validates a seed. The conversion of CLI11 is too tolerant: it would interpret 010 as 8, and 1e3
-// as 1.
+// Checks that a seed on the command line is a plain decimal number. The argument parser, CLI11, is
+// too tolerant by itself: it would read 010 as 8, and 1e3 as 1.
 const CLI::Validator is_seed(
     [](std::string& text) -> std::string {
       uint64_t seed = 0;
@@ -105,8 +105,8 @@ int sweep_command(const SweepFlags& flags, SweepOptions& options) {
   error = load(flags.scenario, loaded);
   if (!error.empty()) return usage_error(error);
   options.scenario = loaded.scenario;
-  // Check with the first seed whether the options contradict each other. An error is then reported
-  // immediately, and not by each run of the sweep.
+  // Prepare the run of the first seed as a trial, to find out whether the options contradict each
+  // other. Such an error is then reported once, and not by each run of the sweep.
   sim::RunSpec spec;
   error = spec_of(loaded, options.first_seed, options.assignments, spec);
   if (!error.empty()) return usage_error(error);
@@ -440,7 +440,8 @@ int run_program(int argc, char** argv, bool counts) {
   return run_command(run);
 }
 
-// Like run_program(), but returns a failure if the output could not be written.
+// Runs the program, flushes stdout, and returns the exit code. If the output could not be written,
+// the exit code reports a failure.
 int run_and_flush(int argc, char** argv, bool counts) {
   int code = kExitEnvironment;
   bool written = true;
@@ -451,8 +452,8 @@ int run_and_flush(int argc, char** argv, bool counts) {
   } catch (const std::system_error&) {
     written = false;
   }
-  // If the result could not be written, return a failure, because the caller does not know the
-  // verdict.
+  // Exit with an error if writing to stdout has failed, because the user then has not seen the
+  // result of the simulation.
   if (written && std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return code;
   std::fputs((program_name() + ": stdout cannot be written: the result is lost\n").c_str(), stderr);
   return kExitEnvironment;

@@ -22,13 +22,14 @@ namespace tally {
 int simulate(int argc, char** argv, const StateMachine& machine,
              const sim::SimpleWorkload& workload);
 
-// Like the function above, but for clusters that replicate counters. This is the whole program
-// tallysim. It has one more subcommand, `check`, which finds out whether the recorded answers of a
-// counter service were correct.
+// Runs the simulator for clusters that replicate counters, and returns the exit code. This is the
+// whole program tallysim. Unlike the other overloads, it also offers the subcommand `check`, which
+// finds out whether the recorded answers of a counter service were correct.
 int simulate(int argc, char** argv);
 
-// Like the function above, but the simulated computers run a replicated system other than Tally.
-// `make_system` is called for each run. docs/own-system.md shows how to use this function.
+// Runs the simulator's command line for a replicated system other than Tally, and returns the exit
+// code of the program. `make_system` is called for each run. docs/own-system.md shows how to use
+// this function.
 int simulate(int argc, char** argv, sim::MakeSystem make_system);
 
 }  // namespace tally

@@ -21,7 +21,8 @@ void tally_append(tally_bytes* bytes, const char* data, size_t size);
 // answers on all nodes. So they must not use clocks, random numbers or the order of a hash table.
 // The whole state should be small, up to a few megabytes.
 typedef struct tally_machine {
-  // Returns a new state, which is then passed to the other functions.
+  // Allocates the data of a new state machine, and returns a pointer to it. The other functions get
+  // this pointer as their argument `state`.
   void* (*create)(void);
   void (*destroy)(void* state);
   // Validates a command. If it is invalid, appends a message to `error` that says what is wrong.
@@ -33,10 +34,11 @@ typedef struct tally_machine {
   // log, in nanoseconds. It never goes back.
   int (*apply)(void* state, uint64_t log_time_ns, const char* command, size_t size,
                tally_bytes* reply);
-  // Answers a query. Returns 1, or 0 if the query is not valid. The reply then says what is wrong.
+  // Answers a query, and returns 1. If the query is not valid, appends an error message to `reply`
+  // instead, and returns 0.
   int (*read)(void* state, const char* query, size_t size, tally_bytes* reply);
-  // Appends the whole state to `saved`. Equal states must give equal bytes. Only the initial state
-  // may be saved as zero bytes, because `load` is not called in that case.
+  // Appends the whole state to `saved`. Equal states must give equal bytes. Append at least one
+  // byte for every state except the initial one, because `load` is never called for empty data.
   void (*save)(void* state, tally_bytes* saved);
   // Restores `state` from the bytes that `save` has written. `state` is a new state from `create`.
   // If the bytes are invalid, appends a message to `error` that says what is wrong.
@@ -45,8 +47,9 @@ typedef struct tally_machine {
 
 // Creates the commands and queries that the simulated clients send.
 typedef struct tally_workload {
-  // These functions create a random but valid command or query, and append it to their second
-  // argument. The same value of `random` must always give the same bytes.
+  // The simulated clients call these functions to get their next command or query. Each function
+  // makes up a valid one from the number `random`, and appends it to its second argument. The same
+  // number must always give the same bytes.
   void (*command)(uint64_t random, tally_bytes* command);
   void (*query)(uint64_t random, tally_bytes* query);
   // A second, simpler version of the state machine, which you have written independently, or NULL.

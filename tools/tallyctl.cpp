@@ -60,8 +60,8 @@ constexpr std::string_view kExpiredKey =
 // group. The leader may be a new node that is not listed in --peers.
 constexpr Duration kLookUpAfter = std::chrono::milliseconds(500);
 
-// If most nodes are down, `get` gives up after this time instead of waiting for --timeout-ms. The
-// time is just long enough for an election, in case the nodes have come back a moment ago.
+// If most nodes are down, `get` gives up after this time instead of waiting for --timeout-ms. Nodes
+// that have only just restarted still have enough time to elect a leader.
 constexpr Duration kNoMajorityPatience = std::chrono::seconds(1);
 
 struct IncFlags {
@@ -109,8 +109,8 @@ bool is_expired_own_key(std::string_view key) {
   if (!key.starts_with(kOwnKeyPrefix)) return false;
   key.remove_prefix(kOwnKeyPrefix.size());
   const auto generated_at = parse_time(fmt::format("{}s", key.substr(0, key.find('-'))));
-  // Treat the key as expired after only 90 % of its lifetime, because the leader's clock may run
-  // slightly faster than the clock of this computer.
+  // The cluster forgets an idempotency key after kOwnKeyLifetime. Assume that this happens 10 %
+  // earlier, because the leader's clock may run slightly faster than the clock of this computer.
   return generated_at &&
          std::chrono::seconds(seconds_since_1970()) - *generated_at > kOwnKeyLifetime * 9 / 10;
 }
@@ -209,8 +209,9 @@ int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done&
   } else if (answer.error == CounterAnswer::Error::kOverflow) {
     why = "the new value would not fit into 64 bits";
   }
-  // If the user has reused an idempotency key, the cluster only repeats its first answer. The
-  // increment might succeed by now, so tell the user to try a new key.
+  // The increment was refused, and the user has chosen its idempotency key. Every retry with this
+  // key gets the same refusal, even if the counter has changed so that the increment would succeed.
+  // So tell the user to try a new key.
   if (reason == Reason::kRefused && inc != nullptr && !inc->key.starts_with(kOwnKeyPrefix)) {
     why +=
         ". This is the answer to the first increment with this key. It stays the same, even if the "
@@ -227,9 +228,9 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
                  std::string_view key, bool no_access) {
   const bool applied = done.outcome == Outcome::kOk;
   const bool absent = done.reason == Reason::kNeverApplied;
-  // An unknown key proves that the increment was never applied only if the key is too young to have
-  // expired. We know the age only of keys that tallyctl has generated. is_expired_own_key() has
-  // already checked that age.
+  // The cluster forgets idempotency keys after a while. So if it does not know a key, this proves
+  // "never applied" only for a recent key. tallyctl knows the age only of keys that it has
+  // generated itself, and is_expired_own_key() has already checked that such a key is recent.
   const bool never = absent && key.starts_with(kOwnKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;
@@ -322,7 +323,7 @@ int tell_reply(const ClusterFlags& flags, const CtlClient& client, const Client:
 }
 
 // Shows the result of an operation to the user, and returns the exit code. `refused` is true if
-// most nodes have refused this client and no node has accepted it.
+// most nodes have refused this client's connection, and no node has accepted it.
 using Show = std::function<int(const CtlClient& client, const Client::Done& done, bool refused)>;
 
 // Executes one operation, waits until its outcome is known, calls `show`, and returns the exit
@@ -386,8 +387,8 @@ int records_command(const ClusterFlags& flags, const Cluster& cluster, const std
                     fmt::print("{}\n", printable(record_reply_json(done.reply, done.index)));
                     return kExitDone;
                   }
-                  // Drop the last line of the reply to `select`, because it is a summary and not a
-                  // record.
+                  // The reply to a `select` query lists the matching records, and ends with a
+                  // summary line. Print only the records.
                   if (reads) lines = lines.substr(0, lines.rfind('\n') + 1);
                   while (!lines.empty()) {
                     const std::string_view line = lines.substr(0, lines.find('\n'));
@@ -411,8 +412,8 @@ int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags&
   return operate(flags, cluster, Client::Execute{.command = command, .identity = keyed},
                  [&](const CtlClient& client, const Client::Done& done, bool refused) {
                    // If the cluster has no room for another idempotency key, send the increment
-                   // again without one. Do this only if tallyctl has generated the key, and not if
-                   // the user has asked for it.
+                   // again without one. Do this only if tallyctl has generated the key itself. A
+                   // key that the user has given is never dropped.
                    if (done.reason == Reason::kKeysFull && done.outcome == Outcome::kNotApplied &&
                        inc.key.starts_with(kOwnKeyPrefix)) {
                      return operate(flags, cluster, Client::Execute{command}, tell_value);
@@ -457,8 +458,8 @@ std::string parse_token(const std::string& text, Token& token) {
   return {};
 }
 
-// Parses the key of an increment, and the time for which the cluster should store it. Returns an
-// empty string on success, and otherwise an error message.
+// Parses the idempotency key of an increment (--once), and how long the cluster should remember the
+// key (--for). Returns an empty string on success, and otherwise an error message.
 std::string parse_key(const IncFlags& flags, Client::Execute::Keyed& keyed) {
   if (flags.key.empty()) {
     return "--once is empty: give a key that belongs to this increment alone";
@@ -739,10 +740,11 @@ int run(int argc, char** argv) {
     const std::string wrong = keep_only(get_flags.node, cluster);
     if (!wrong.empty()) return usage_error(wrong);
     // Ignore --no-forward when the user has chosen a node with --node. That node may be a follower,
-    // which must contact the leader before it can answer a read.
+    // which can answer a read only if it may forward a request to the leader.
     flags.forward = true;
-    // Act as if --peers had been given. Otherwise, if this one node does not answer, the error
-    // message would wrongly say that no node runs at any of the default addresses.
+    // Only the node chosen with --node is contacted, so act as if --peers had named it. Otherwise,
+    // if it does not answer, the error message would wrongly say that no node runs at any of the
+    // default addresses.
     flags.has_peers = true;
     flags.finds_members = false;
   }
@@ -771,8 +773,8 @@ int run(int argc, char** argv) {
 }  // namespace
 }  // namespace tally::tools
 
-// Runs the command, and then checks that its result was written to stdout. If not, the caller has
-// not seen the result, so a success is reported with the exit code for "unknown".
+// Runs the command, and then checks that its result was written to stdout. If writing has failed,
+// the caller has not seen the result. The exit code "done" is then replaced by "outcome unknown".
 int main(int argc, char** argv) {
   const int code = tally::tools::run(argc, argv);
   if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return code;

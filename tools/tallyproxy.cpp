@@ -46,10 +46,11 @@ using std::chrono::milliseconds;
 
 constexpr size_t kReadBytes = size_t{64} << 10;
 constexpr size_t kQueueBytesMax = size_t{1} << 20;
-// While the target of a link refuses connections, the proxy tries to connect to it at this
-// interval.
+// If a server behind the proxy refuses connections, the proxy keeps trying to connect to it at this
+// interval, to notice when it is back.
 constexpr Duration kProbeInterval = milliseconds(10);
-// How long the proxy waits for a target that neither accepts nor refuses a connection.
+// How long the proxy waits when it tests whether a target address refuses connections. If there is
+// no answer by then, the proxy assumes that the target is up.
 constexpr int kProbeMs = 5;
 
 // What a link does with its connections: forward the data, close the connections, or keep them open
@@ -59,8 +60,8 @@ enum class Mode { kPass, kCut, kHole };
 struct Link {
   std::string address;  // the address at which the link accepts connections
   std::string target;
-  // Accepts connections at `address`. It is null while `target` is down, so that the proxy refuses
-  // connections just as the target does.
+  // Accepts connections at `address`. This pointer is null while the server at `target` is down, so
+  // that the proxy refuses connections just as that server would.
   std::unique_ptr<Listener> listener;
   Mode mode = Mode::kPass;
   Duration delay{0};
@@ -95,8 +96,8 @@ struct Stream {
   bool ended = false;  // the sender has closed the connection
 };
 
-// One connection through a link. It has two sockets: one to each of the connected programs. The
-// destructor closes them.
+// One connection that the proxy forwards between two programs. It has two sockets, one to each
+// program. The destructor closes them.
 class Pipe {
  public:
   Pipe(Loop& loop, Link& link, int from, int to) : loop_(loop), link_(link) {
@@ -122,8 +123,8 @@ class Pipe {
   bool lost_target() const { return streams_[1].ended; }
   void abort() { broken_ = true; }
 
-  // Writes all data whose delay has passed. Then tells the event loop what to wait for on the two
-  // sockets.
+  // Forwards all data that the proxy has delayed for long enough. Then tells the event loop what to
+  // wait for on the sockets at both ends of this connection.
   void settle(Time now) {
     for (const size_t end : {size_t{0}, size_t{1}}) {
       write_due(end, now);
@@ -218,8 +219,9 @@ class Pipe {
 // All links, and the control port.
 class Proxy {
  public:
-  // Adds a link. `text` has the form NAME=LISTEN=TARGET. Returns an empty string on success, and
-  // otherwise an error message.
+  // Adds a link, which forwards connections from the address LISTEN to the address TARGET. `text`
+  // has the form NAME=LISTEN=TARGET. Returns an empty string on success, and otherwise an error
+  // message.
   std::string add_link(const std::string& text) {
     const size_t first = text.find('=');
     const size_t second = text.find('=', first + 1);
@@ -250,17 +252,19 @@ class Proxy {
         if (pipe->link().mode == Mode::kCut) pipe->abort();
         pipe->settle(now);
         deadline = std::min(deadline, pipe->deadline());
-        // If the node behind this link has died, stop listening, so that the proxy refuses
-        // connections just as the dead node would. This must happen before we close the broken
-        // connection, because the other side will then reconnect at once.
+        // If the node to which this link forwards has died, stop listening, so that the proxy
+        // refuses connections just as the dead node would. Do this before closing the broken
+        // connection, because the node that opened it will then reconnect at once.
         Link& link = pipe->link();
         const bool may_refuse = pipe->broken() && pipe->lost_target() && link.mode == Mode::kPass;
         if (may_refuse && link.listener != nullptr && refuses(link.target)) link.listener.reset();
       }
       for (auto& [name, link] : links_) {
         if (link.listener != nullptr) continue;
-        // Every kProbeInterval, check whether the link should accept connections again. If listen()
-        // fails because another program is using the port, the next check tries again.
+        // The proxy has stopped listening on this link's port, because the node behind it was down.
+        // Every kProbeInterval, listen again if the node is back, or if the link no longer forwards
+        // data to it. If listen() fails because another program is using the port, the next check
+        // tries again.
         if (now >= probe_at_ && (link.mode != Mode::kPass || !refuses(link.target))) listen(link);
         deadline = std::min(deadline, now + kProbeInterval);
       }

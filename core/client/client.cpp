@@ -30,8 +30,9 @@ void Client::start(Time now, uint64_t operation_id, Operation operation) {
   request.ends_at = now + config_.operation_timeout;
   request.wake_at = now;
   if (now < due_) {
-    // A shortcut: no older request needs to be repeated or timed out yet, so handle only the new
-    // request. This avoids settle(), which would look at every open request.
+    // No older request has reached its time for a retry or a timeout, so only the new request needs
+    // attention. Handle it here, which is faster than calling settle() to go through every open
+    // request.
     maybe_leave_session(now);
     maybe_open_session();
     if (now < due_) {
@@ -90,15 +91,15 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
     case Outcome::kUnknown:
     case Outcome::kNotApplied:
       if (refuses_one_copy(response.reason)) {
-        // The leader has refused the request for good, but the command may still have been applied.
-        // A follower forwarded the request, and the network may have delivered it twice. The leader
-        // may then have applied one copy and refused the other.
+        // The leader's refusal is final, but the command may still have been applied. A follower
+        // forwarded the request, and the network may have delivered it twice. The leader may then
+        // have applied one copy and refused the other.
         request.maybe_applied = true;
         on_rejection(now, request, response);
         break;
       }
-      // Ignore the failure of an older attempt. It changes nothing, because the client already
-      // assumes that such an attempt may have been applied.
+      // Ignore this failure if it belongs to an earlier attempt to send the request. There is
+      // nothing to update: the client already assumes that such an attempt may have been applied.
       if (!newest) return;
       if (!request.operation) table_full_ = false;
       if (response.outcome == Outcome::kUnknown) request.maybe_applied = true;
@@ -126,19 +127,19 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
 // Returns true if the client should give up the request instead of repeating it. `response` is the
 // answer to the newest attempt, with the outcome kNotApplied or kUnknown.
 bool Client::is_last_attempt(const Request& request, const ClientResponse& response) const {
-  // This answer means that the state machine's reply was too long to be sent. Another attempt would
-  // fail in the same way.
+  // Give up if the state machine's reply was too long to be sent, which the node reports as
+  // kUnknown with kBadRequest. Another attempt would fail in the same way.
   if (response.outcome == Outcome::kUnknown && response.reason == Reason::kBadRequest) return true;
   const bool keys_full = response.reason == Reason::kKeysFull;
-  // No attempt was applied, so it is safe to give up. Give up if ClientConfig::retry is off, or if
-  // the table of idempotency keys is full. The table can stay full for days, so retrying would not
-  // help.
+  // If the request has certainly not been applied, the client gives up in only two cases:
+  // ClientConfig::retry is off, or the cluster's table of idempotency keys is full. The table can
+  // stay full for days, so retrying would not help.
   if (!request.maybe_applied) return !config_.retry || keys_full;
   // An earlier attempt may have been applied, so the client normally tries again to find out.
   //
-  // It gives up only if the newest attempt was committed and then refused because the table of
-  // idempotency keys was full. This proves that no earlier attempt was applied, because otherwise
-  // the key would already have been in the table.
+  // It gives up only if the newest attempt reached the state machine, which had no room to store
+  // its idempotency key. This proves that no earlier attempt was applied. Such an attempt would
+  // already have stored the key, so no room would have been needed.
   return keys_full && response.index != LogIndex(0);
 }
 
@@ -150,7 +151,8 @@ void Client::on_rejection(Time now, Request& request, const ClientResponse& resp
     case Reason::kOtherCommand:
     case Reason::kNeverApplied: finish(request, Outcome::kRejected, reason, response); return;
     case Reason::kExpired:
-      // The session has expired. If the caller opened it, only the caller can replace it, so end
+      // The session has expired. Normally, this class manages the session and opens a new one. But
+      // if the caller supplied its own session, only the caller can replace it. In that case, end
       // the operation and report the expiry.
       if (!needs_session(request)) {
         request.in_flight = false;
@@ -173,8 +175,9 @@ void Client::on_rejection(Time now, Request& request, const ClientResponse& resp
     default:
       request.in_flight = false;
       if (request.operation) return finish_undecided(request, reason);
-      // The nodes do not let this client open a session, for example because it has no permission
-      // to change anything. So the commands that wait for the session cannot be executed.
+      // The request to open a session was refused, for example because this client has no
+      // permission to change anything. So the commands that wait for the session cannot be
+      // executed.
       for (const auto& each : requests_) {
         if (!each->finished && waits_for_session(*each)) finish_undecided(*each, reason);
       }
@@ -374,8 +377,8 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
     first_outstanding_ = 0;
     opening_ = false;
     table_full_ = false;
-    // The commands that were waiting for this session can be sent now. Setting due_ to the past
-    // makes the next call of settle() send them.
+    // The session is open, so the commands that were waiting for it can be sent. Move the client's
+    // next deadline into the past, so that it sends them at the next opportunity.
     due_ = Time::min();
     return;
   }

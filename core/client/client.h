@@ -39,11 +39,12 @@ namespace tally {
 struct ClientConfig {
   // The nodes of the group. There must be at least one.
   std::vector<NodeId> nodes;
-  // Determines the pseudo-random choices of the client: the first node, and the waiting times.
+  // The seed for the client's random choices: which node it contacts first, and how long it waits
+  // before a retry.
   uint64_t seed = 0;
-  // A secret that is part of the id of every session that the client opens for its own use.
-  // Programs must take it from the system's random source, so that nobody can guess it and use the
-  // session.
+  // The secret part of the session id, for the sessions that the client opens automatically. Take
+  // it from the operating system's random source, because anybody who guesses it can use these
+  // sessions.
   Bits128 secret;
   // The node that gets the first request. If this is kNoNode, the client picks one at random.
   NodeId first{};
@@ -59,35 +60,37 @@ struct ClientConfig {
   // session could expire while a command is under way, and the client might never learn the
   // outcome.
   Duration session_idle_max = std::chrono::minutes(5);
-  // If false, an operation ends with kNotApplied as soon as an answer shows that it was not
-  // applied. If true, the client tries again.
+  // Says what the client does when an answer shows that an operation was not applied. True: it
+  // sends the request again. False: the operation ends at once with kNotApplied.
   bool retry = true;
-  // If false, the client never repeats a command that may have been executed, and the operation
-  // ends with kUnknown instead. The simulator needs this for systems other than Tally, which would
-  // execute the repeated command a second time.
+  // Whether the client repeats a command that may already have been executed. If false, such an
+  // operation ends with the outcome kUnknown. The simulator sets this to false for systems other
+  // than Tally, which would execute the repeated command a second time.
   bool repeats_unknown = true;
   // True: a follower that receives a request asks the leader on the client's behalf (see
   // ClientRequest::forward). False: the follower only says which node leads, and the client sends
   // the request there itself.
   bool forward = true;
-  // True if this client runs inside a node, for example to serve Redis clients. It may then use the
-  // share of the cluster's sessions that is reserved for nodes (see OpenSessionRequest::for_node).
+  // True if this client runs inside a node, for example to serve Redis clients. The cluster limits
+  // the number of open sessions, and reserves some of them for such clients (see
+  // OpenSessionRequest::for_node).
   bool is_in_node = false;
   // How many operations may be under way at once. This must not be more than kSessionWindow,
   // because a session accepts no more unanswered requests than that.
   uint64_t operations_max = 8;
 };
 
-// A request id identifies one attempt. Its lower kAttemptBits bits are the number of the attempt,
-// counted from 1. The higher bits are the number of the request.
+// How many low bits of a request id hold the number of the attempt, counted from 1. The higher bits
+// hold the number of the request. So a request gets a new id each time that it is sent again.
 inline constexpr uint64_t kAttemptBits = 24;
 
 class Client {
  public:
   // Executes a command exactly once.
   struct Execute {
-    // The encoded command. It is needed only briefly, so create it with Bytes::passing(). Leave it
-    // empty to ask for the result of the earlier command with the same `identity`.
+    // The encoded command. Create it with Bytes::passing(), which allocates memory for short-lived
+    // data. An empty command executes nothing, and asks for the result of the earlier command with
+    // the same `identity`.
     Bytes command;
     // A request in a session that the caller has opened with OpenSession. The caller numbers the
     // requests itself.
@@ -106,15 +109,15 @@ class Client {
       Origin origin = {};
     };
     // Identifies the command, so that the nodes execute it only once even if it is sent several
-    // times. Leave it empty to let Client identify the command by a sequence number in its own
-    // session.
+    // times. If you leave it empty, the Client object identifies the command automatically, by its
+    // session and a sequence number.
     std::variant<std::monostate, Numbered, Keyed> identity = {};
   };
   // Reads from the state machine, and changes nothing.
   using Query = QueryRequest;
-  // Opens a session that the caller manages itself (see Execute::Numbered). The id of the new
-  // session consists of Done::index and `secret`. The caller must take `secret` from the system's
-  // random source.
+  // Opens a session that the caller manages itself (see Execute::Numbered). The session's id
+  // consists of `secret` and the log index that the answer returns in Done::index. The caller must
+  // take `secret` from the system's random source, so that nobody else can guess the id.
   struct OpenSession {
     Bits128 secret;
   };
@@ -178,34 +181,38 @@ class Client {
   // REQUIRES: open_count() == 0.
   void leave_session();
 
-  // These functions return two lists: the requests that the caller must send, and the operations
-  // that have ended. The functions above add to these lists, and the caller has to empty them.
+  // sends() returns the requests that the caller must send, and dones() the operations that have
+  // ended. The Client only adds to these two lists. The caller has to empty them.
   std::vector<Send>& sends() { return sends_; }
   std::vector<Done>& dones() { return dones_; }
 
   // Returns when wake() must be called next, or kNever. This is slow if there are many open
   // requests, because the function looks at each of them.
   Time deadline() const;
-  // A faster version of deadline(), for programs with many clients. The time that it returns may be
-  // too early, but is never too late. Calling wake() too early does no harm.
+  // Returns when wake() must be called next. This is faster than deadline(), which matters in
+  // programs with many clients. The time may be too early, but is never too late. Calling wake()
+  // too early does no harm.
   Time due() const { return due_; }
-  // Returns true if another command can be started now. Fewer than operations_max operations must
-  // be under way, and the command must not be too far ahead of the oldest unanswered one (see
-  // kSessionWindow). For example, while command 1 is unanswered, command 64 can start, but command
-  // 65 must wait.
+  // Returns true if another command can be started now. There are two conditions:
+  // - Fewer than operations_max operations are under way.
+  // - The command's sequence number is less than kSessionWindow above that of the oldest unanswered
+  //   command. For example, while command 1 is unanswered, command 64 can start, but 65 must wait.
   bool has_room() const {
     return open_count_ < config_.operations_max &&
            (!has_session() || next_sequence_ - first_outstanding() < kSessionWindow);
   }
   // The number of operations that have begun and not ended.
   size_t open_count() const { return open_count_; }
-  // The client's own session. Its number is 0 if none is open.
+  // The session that the client opens automatically for its commands. The session's number is 0 if
+  // none is open.
   const SessionId& session() const { return session_; }
-  // Returns when the first request of an open operation was sent. Empty if none was sent yet.
+  // Returns the time at which the client first sent a request for this unfinished operation, or
+  // nullopt if it has sent none yet.
   std::optional<Time> first_sent_at(uint64_t operation_id) const;
 
  private:
-  // An operation that is under way, or the opening of the client's own session.
+  // An unfinished request. It belongs to an operation that the caller has started, or it is the
+  // internal request with which the client opens its own session.
   struct Request {
     uint64_t number = 0;  // never used twice by this client
     uint64_t operation_id = 0;
@@ -214,16 +221,16 @@ class Client {
     std::optional<Operation> operation;
     // When the operation's time is up.
     Time ends_at;
-    // The sequence number of a command in the client's own session. It is 0 until the command is
-    // first sent in this session.
+    // The command's sequence number in session_, the session that the client opens automatically.
+    // It is 0 until the command is first sent in this session.
     uint64_t sequence = 0;
     uint64_t attempt_count = 0;
     // True while the newest attempt has no answer.
     bool in_flight = false;
     // The node that the newest attempt was sent to.
     NodeId target;
-    // When the client must handle this request again. If the newest attempt has no answer yet, this
-    // is its timeout. Otherwise, this is the time at which the client may send the next attempt.
+    // When the client must next act on this request. While an attempt is waiting for its answer,
+    // this is when the attempt times out. Between attempts, this is when the next one may be sent.
     Time wake_at;
     // True if an earlier attempt may have been applied, or may still be applied.
     bool maybe_applied = false;
@@ -264,10 +271,12 @@ class Client {
   ClientConfig config_;
   // The node to which requests are sent, as a position in config_.nodes.
   size_t node_ = 0;
-  // The client's own session. Its number is 0 if none is open.
+  // The session that the client opens automatically for its commands. `session_.number` is 0 while
+  // no such session is open.
   SessionId session_;
-  // When the session was last used, which decides when it is closed as idle (see session_idle_max).
-  // To be on the safe side, the client takes the time at which an answered request was first sent.
+  // When the session was last used: the time at which the newest answered request was first sent.
+  // The nodes saw that request later, so the client never underestimates how long the session has
+  // been idle (see session_idle_max).
   Time session_used_at_;
   // The next unused sequence number of the session.
   uint64_t next_sequence_ = 1;

@@ -24,8 +24,8 @@ struct Operation {
     // have fitted into 64 bits. The counter has not changed. Unlike kFailed, this answer depends on
     // the counter's value, so it reveals something about that value.
     kRejected,
-    // No attempt was applied or ever will be. The operation had no effect, and the answer gives no
-    // information about the counter.
+    // The operation was not applied and never will be, however often the client has sent it. The
+    // answer gives no information about the counter.
     kFailed,
   };
   enum class RejectReason : uint8_t { kNone, kBounds, kOverflow };
@@ -49,8 +49,8 @@ struct Operation {
   // When the first request of this operation was sent, in nanoseconds of a monotonic clock.
   int64_t invoke_ns = 0;
   // When the answer arrived, in nanoseconds of the same clock as `invoke_ns`. Empty if no answer
-  // came. An operation without an answer never ends, so it must be the last one with this `client`
-  // number.
+  // came. The operation then never ends, so it must be its client's last one: operations with the
+  // same `client` number must not overlap.
   std::optional<int64_t> return_ns;
   // The counter's value in the answer. Used only if `status` is kOk.
   int64_t value = 0;
@@ -60,11 +60,14 @@ using History = std::vector<Operation>;
 
 // Appends the operation to `out` as one line of JSON, with the newline. For example (here on two
 // lines):
-// {"client":1,"seq":7,"op":"add","counter":"hits","delta":5,"invoke":1200,"return":1890,
-//  "status":"ok","value":17}
-// A "get" has no "delta". "value" is there only if the status is "ok". "return" is null if no
-// answer came. "reason" is there only if the status is "rejected", and is "bounds" or "overflow".
-// "lower" and "upper" are there only if the client set them.
+//   {"client":1,"seq":7,"op":"add","counter":"hits","delta":5,"invoke":1200,"return":1890,
+//    "status":"ok","value":17}
+//
+// "return" is null if no answer came. Some fields are written only in certain cases:
+// - "delta": if the operation is an "add".
+// - "value": if the status is "ok".
+// - "reason": if the status is "rejected". The reason is "bounds" or "overflow".
+// - "lower" and "upper": if the client has set them.
 void write_history_line(const Operation& operation, std::string& out);
 
 }  // namespace tally

@@ -56,9 +56,9 @@ std::string Counters::command_error(std::string_view command) const {
 }
 
 uint64_t Counters::added_record_count(std::string_view command, uint64_t enough) const {
-  // A short command cannot create many counters, because each operation takes at least four bytes.
-  // For example, 40 bytes create at most 10 counters. If there is room for that many, return this
-  // estimate, and save the time for decoding the command.
+  // Each operation takes at least four bytes, so a command of 40 bytes creates at most 10 counters.
+  // `enough` is the number of counters for which there is still room. If even the maximum fits,
+  // return it as an estimate, which is faster than decoding the command.
   constexpr size_t kOperationBytesMin = 4;
   if (command.size() / kOperationBytesMin <= enough) return command.size() / kOperationBytesMin;
   uint64_t count = 0;
@@ -149,8 +149,9 @@ bool Counters::read(std::string_view query, std::string& reply) const {
   return true;
 }
 
-// Appends the next counters to `reply`: those whose names begin with `prefix`, and come after the
-// name `after`. Stops when the reply is long enough (see list_query()).
+// Appends to `reply` the counters whose names begin with `prefix` and sort after the name `after`.
+// Stops after kListCountMax counters, or once the reply has reached kListBytes bytes (see
+// list_query()).
 void Counters::list(std::string_view prefix, std::string_view after, std::string& reply) const {
   auto counter = after < prefix ? counters_.lower_bound(prefix) : counters_.upper_bound(after);
   for (size_t count = 0; count < kListCountMax && reply.size() < kListBytes; ++count, ++counter) {

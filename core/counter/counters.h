@@ -32,8 +32,8 @@ class Counters final : public StateMachine {
   // Executes the increments in a command, one after the other. An increment that fails changes
   // nothing, and does not stop the others.
   //
-  // A command with a single increment returns false if that increment fails. A command with several
-  // increments always returns true.
+  // Returns false only if the command has a single increment, and that increment fails. With
+  // several increments, some may have succeeded, so the caller must look at each answer in `reply`.
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
   bool read(std::string_view query, std::string& reply) const override;
   // Returns a hash of all counters. This is fast, because every change of a counter updates the
@@ -45,8 +45,8 @@ class Counters final : public StateMachine {
   std::string load(std::string_view item) override;
 
  private:
-  // The data that is stored for one counter: its value, and the hashes that are needed to update
-  // the hash of the whole state.
+  // The data that is stored for one counter. Besides the value, it caches two hashes, so that the
+  // hash of the whole state can be updated quickly when the value changes.
   struct Counter {
     // The counter's value. It is never 0 after apply() has returned: a counter that becomes 0 is
     // removed.
@@ -63,9 +63,9 @@ class Counters final : public StateMachine {
 
   // All counters, ordered by name, so that snapshots have the same order on all nodes.
   Capture::Map counters_;
-  // The std::map nodes of removed counters, kept for reuse by new counters. This saves memory
-  // allocations if a counter is removed and created again and again. At most kFreeNodesMax nodes
-  // are kept.
+  // The memory of removed counters, as elements extracted from the std::map. New counters reuse
+  // these elements, which saves allocations if a counter is removed and created again and again. At
+  // most kFreeNodesMax are kept.
   std::vector<Capture::Map::node_type> free_nodes_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all counters
   // Lets a snapshot read the counters as they were when the snapshot began. Call capture_->keep()

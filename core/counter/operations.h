@@ -1,9 +1,11 @@
 // Encodes and decodes the commands, queries and replies of the counters. core/README.md describes
 // their bytes.
 //
-// A command is one or more operations, which are applied in their order. Its reply has one answer
-// for each operation. There are two kinds of queries. get_query() reads certain counters, and its
-// reply has one answer for each name. list_query() finds out which counters exist.
+// A command is one or more operations, which are applied in order. Its reply has one answer for
+// each operation.
+//
+// There are two kinds of queries. One asks for the values of counters by name, and gets one answer
+// for each name (get_query()). The other asks which counters exist (list_query()).
 #pragma once
 
 #include <cstddef>
@@ -31,12 +33,13 @@ struct Increment {
   // The increment is refused if the new value would be below `lower` or above `upper`.
   std::optional<int64_t> lower = {};
   std::optional<int64_t> upper = {};
-  // True: the answer also contains the hash of the counter's name (see CounterAnswer::name_hash).
+  // True: the answer also contains a hash of the counter's name (CounterAnswer::name_hash). A
+  // client that fetches the answer later can then check that it is about the right counter.
   bool wants_name_hash = false;
 };
 
-// Returns the command for a single increment. Commands are short-lived, so the memory comes from
-// Bytes::passing().
+// Returns the command for a single increment. It is allocated with Bytes::passing(), which is meant
+// for short-lived data.
 Bytes increment_command(const Increment& increment);
 // Appends an operation to `command`. A command consists of one or more operations, one after the
 // other.
@@ -62,8 +65,8 @@ inline constexpr size_t kListCountMax = 256;
 Bits128 counter_key(std::string_view name, std::string_view text);
 // Returns a short hash of a counter's name (see CounterAnswer::name_hash).
 uint32_t counter_name_hash(std::string_view name);
-// How long the nodes remember an idempotency key, unless the client asks for another time. During
-// this time, they recognise a repeated command by its key, and do not execute it again.
+// How long the nodes remember an idempotency key, unless the client asks for a different lifetime.
+// During this time, they recognise a repeated command by its key, and do not execute it again.
 inline constexpr Duration kDefaultKeyLifetime = std::chrono::hours(24);
 
 // The result of one increment in a command, or the value of one counter in the reply to a query.
@@ -74,15 +77,16 @@ struct CounterAnswer {
     kBounds = 1,
     // The new value would not fit into 64 bits.
     kOverflow = 2,
-    // The reply does not contain a valid answer. A node never sends this.
+    // The reply does not contain a valid answer. Only the code that decodes a reply sets this
+    // error. A node never sends it.
     kUnreadable = 3,
   };
   Error error = Error::kNone;
   // The value of the counter. 0 if there was an error.
   int64_t value = 0;
-  // A hash of the counter's name, or 0 if the increment did not ask for it
-  // (Increment::wants_name_hash). With the hash, a client that fetches an old answer can check that
-  // the answer is about the right counter.
+  // A hash of the counter's name, or 0 unless Increment::wants_name_hash was set. A client that
+  // asks for the result of an earlier request can use the hash to check that this request was for
+  // the expected counter.
   uint32_t name_hash = 0;
 
   friend bool operator==(const CounterAnswer&, const CounterAnswer&) = default;
@@ -114,7 +118,8 @@ void append_answer(const CounterAnswer& answer, std::string& reply);
 
 // Appends a counter to the reply to a list_query().
 void append_counter(const ListedCounter& counter, std::string& reply);
-// Reads a query that list_query() has created. Returns false if `query` is another query.
+// Decodes a query that list_query() has created, and sets `prefix` and `after`. Returns false if
+// `query` is of a different kind.
 bool read_list_query(std::string_view query, std::string_view& prefix, std::string_view& after);
 
 // Decodes the first operation in `command` into `increment`, and removes it from `command`.

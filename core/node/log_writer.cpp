@@ -37,9 +37,9 @@ void LogWriter::persist(Output& output, Time now) {
   }
   if (!output.persist.empty()) owed_.merge(output.persist);
   owed_number_ = output.persist_number;
-  // Start a write only if the previous one has finished, and if there is data to write or an empty
-  // write is due. An empty write proves to recovery that the write before it was completed (see
-  // seal_due_at()).
+  // Only one write may be in progress at a time. A write with no data is started only when
+  // seal_due_at() asks for one. After a restart, such an empty write proves that the write before
+  // it was completed.
   if (is_writing() || (owed_.empty() && now < seal_due_at())) return;
   const Log& log = node_.raft->log();
   write_.hard_state.reset();

@@ -28,12 +28,13 @@ class LogWriter {
   // Returns true while a write is under way.
   bool is_writing() const { return phase_ == Phase::kWriting; }
 
-  // Called before each call of Raft::step(). If a write has become durable since the last call,
-  // this function sends the messages that had to wait for it, tells Raft, and returns true.
+  // Tells Raft that a write has become durable, and sends the messages that had to wait for this
+  // write. Returns false if there is no new durable write to report. Call this before each
+  // Raft::step().
   bool report_synced(Time now);
-  // Called after each call of Raft::step() with its output. Remembers the data that must become
-  // durable, and the messages that must wait until this data is durable. Begins a write if there is
-  // something to write and no other write is under way.
+  // Takes over the data that Raft wants written to disk, and the messages that must wait until this
+  // data is durable. Begins a write if there is something to write and no other write is under way.
+  // Call this with the output of each Raft::step().
   void persist(Output& output, Time now);
 
   // Raft numbers its write requests (see Output::persist_number). Returns the number up to which
@@ -42,8 +43,9 @@ class LogWriter {
   // Returns the time at which persist() must be called to add an empty write to an idle log, or
   // kNever.
   //
-  // The empty write proves that the write before it was completed. Without this proof, recovery
-  // could mistake damage to the last write for a harmless interruption by a crash.
+  // A write begins only after the previous one is complete. So if recovery finds the empty write,
+  // it knows that the last real write was completed. Otherwise, it could mistake damage to that
+  // write for a harmless interruption by a crash.
   Time seal_due_at() const;
 
  private:
@@ -56,8 +58,8 @@ class LogWriter {
     // The storage has failed. This phase never ends.
     kFailed,
   };
-  // A message that must not be sent until the term or vote that it reveals is on disk. It waits
-  // until durable_number() has reached `number`.
+  // A message that depends on this node's term or vote, and so must not be sent until these are on
+  // disk. It waits until durable_number() has reached `number`.
   struct SendAfter {
     uint64_t number;
     Envelope envelope;
@@ -71,20 +73,20 @@ class LogWriter {
   // The content of the next write: everything that Raft has asked this node to make durable, and
   // that is not part of an earlier write.
   Output::Persist owed_;
-  // The number of Raft's newest write request (see Output::persist_number). Its data may not have
-  // been written yet.
+  // Raft numbers its write requests 1, 2, 3 and so on (see Output::persist_number). This is the
+  // number that the newest request has got. Its data may not have been written yet.
   uint64_t owed_number_ = 0;
   // The number of Raft's newest write request that has been passed to the storage. Its data may not
   // be on disk yet (see durable_number_).
   uint64_t written_number_ = 0;
-  // All of Raft's write requests up to this number are on disk.
+  // Raft numbers its write requests. All requests up to and including this number are on disk.
   uint64_t durable_number_ = 0;
   std::deque<SendAfter> send_after_;
-  // True if the newest write contained data, and no write has followed it yet. Only a later write
-  // proves to recovery that a write was completed. So if the log stays idle, the node adds an empty
-  // write (see seal_due_at()).
+  // True if the newest write contained data. If the log then stays idle, the node adds an empty
+  // write (see seal_due_at()). After a restart, this empty write proves that the data before it was
+  // written completely, and not cut short by a crash.
   bool seal_owed_ = false;
-  // When the last write became durable. The log has been idle since then.
+  // The time at which the last write became durable. The log has been idle since then.
   Time idle_since_;
 };
 

@@ -65,8 +65,8 @@ class Node final : public StorageClient {
   // REQUIRES: this function is called only once, before all other functions.
   Recovered::Outcome start();
 
-  // From now on, `listener` is told which node leads. With null, nobody is told any more. The
-  // listener is called during wake(), and must not call this node.
+  // Sets the listener that is told which node is the leader. Pass null to remove the listener. It
+  // is called from inside Node::wake(), so it must not call back into this node.
   // REQUIRES: `listener` outlives the node.
   void set_leader_listener(LeaderListener* listener) { leader_listener_ = listener; }
 
@@ -115,9 +115,9 @@ class Node final : public StorageClient {
   // REQUIRES: config_error() accepts a NodeConfig with these limits.
   void set_limits(const NodeLimits& limits);
 
-  // Processes everything that has arrived, and everything that is due at the current time. The
-  // caller must call this after receive() and after the callbacks of the storage, and when the
-  // deadline of the clock has come. Additional calls do no harm.
+  // Processes everything that has arrived, and everything that is due at the current time. Must be
+  // called after receive(), after each callback from the storage, and at the time that the node has
+  // requested with Clock::set_deadline(). Additional calls do no harm.
   void wake();
 
   // Returns true while the node takes part in its group. Returns false before start(), after a
@@ -133,12 +133,12 @@ class Node final : public StorageClient {
   // REQUIRES: start() has succeeded. The node may have failed since then.
   const Raft& raft() const { return *parts_.raft; }
   const ReplicatedState& state() const { return parts_.state; }
-  // What Raft::step() has returned in the last wake(), and all trace events of that wake(), in
-  // order.
+  // These two functions describe the most recent call of wake(). last_output() returns the result
+  // of its Raft::step(), and last_notes() returns its trace events, in order.
   const Output& last_output() const { return output_; }
   const std::vector<Note>& last_notes() const { return parts_.notes; }
-  // Raft numbers its write requests (see Output::persist_number). Returns the number up to which
-  // all of them are on disk.
+  // Returns N if Raft's write requests up to number N are all on disk. Raft numbers these requests
+  // in Output::persist_number.
   uint64_t durable_number() const { return log_writer_.durable_number(); }
   // Returns the number of client requests that wait for an answer.
   size_t waiting_count() const { return requests_.waiting_count(); }
@@ -172,11 +172,12 @@ class Node final : public StorageClient {
   // The new list of the group's members, if somebody has asked for a change since the last wake().
   // Otherwise there is no value.
   std::optional<std::vector<Member>> members_requested_;
-  // The nodes whose processes have ended since the last wake().
+  // The other nodes whose processes have ended, as reported by report_gone(). The next Raft step
+  // handles them and clears the list.
   std::vector<NodeId> gone_;
   uint64_t applied_count_ = 0;
-  // The time at which the node began to postpone the execution of committed log entries (see
-  // puts_off_apply()). kNever: it is not postponing anything.
+  // The time since which this follower has postponed applying committed entries, so that it can
+  // acknowledge new entries first (see puts_off_apply()). kNever: it is not postponing anything.
   Time apply_put_off_at_ = kNever;
 
   LeaderListener* leader_listener_ = nullptr;

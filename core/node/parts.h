@@ -29,7 +29,8 @@ struct NodeParts {
   // The node's Raft algorithm. Empty until Node::start() has succeeded. All parts of the node may
   // use it, but only the class Node calls Raft::step().
   std::optional<Raft> raft = {};
-  // Why the node has stopped, or what recovery has reported. Empty if there was no problem.
+  // Says why the node has stopped, or which problem it found on its disk when it started. Empty if
+  // there was no problem.
   std::string message = {};
   // The time at which the current call of Node::wake() began.
   Time now = {};

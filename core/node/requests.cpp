@@ -13,8 +13,9 @@ namespace {
 // bytes together, the entry is full, and the next command begins a new one.
 constexpr size_t kEntryBytes = 16 << 10;
 
-// If no read arrives for this many election timeouts, the node checks anyway that its state is up
-// to date. It can then tell clients how old its state may be (see ask_for_read_index()).
+// Each read makes the node check that its state is up to date. If no read arrives for this many
+// election timeouts, the node makes the check without a read. So it can still tell clients how old
+// its state may be (see ask_for_read_index()).
 constexpr int kUpToDateTimeouts = 10;
 
 // After this many election timeouts without a leader, a node refuses requests with the reason
@@ -22,8 +23,8 @@ constexpr int kUpToDateTimeouts = 10;
 // are down.
 constexpr int kElectionTimeouts = 5;
 
-// Returns the range of the requests in `waiting` that have the id `context`. The range is empty if
-// these requests were already answered.
+// Returns the range of the requests in `waiting` that have the id `context`. Requests that were
+// passed to Raft together share one id. The range is empty if they were already answered.
 // REQUIRES: `waiting` is sorted by context.
 template <class Waiting>
 auto find_context(std::deque<Waiting>& waiting, uint64_t context) {
@@ -61,15 +62,16 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
     }
     added_record_count = *added;
   }
-  // If the table of idempotency keys is full, a follower refuses the request itself instead of
-  // forwarding it. Only then can it promise the client that the command was not applied. A
-  // forwarded request can arrive twice, so the leader might refuse one copy but apply the other.
+  // If the table of idempotency keys is full, a follower refuses the request itself. This lets it
+  // promise the client that the command was not applied. It could not promise this after
+  // forwarding: the request might reach the leader twice, and be refused once but applied the other
+  // time.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
-    // Keys expire only when a log entry is applied, so in an idle cluster the table of idempotency
-    // keys would stay full for ever. Make the leader append a harmless entry, by asking it to close
-    // a session that does not exist.
+    // The table of idempotency keys is full. Old keys expire only when a log entry is applied, so
+    // in an idle cluster the table would stay full for ever. To let them expire, make the leader
+    // append a harmless entry: ask it to close a session that does not exist.
     if (node_.raft->leader() != kNoNode) {
       node_.send(endpoint_of(node_.raft->leader()),
                  ClientRequest{.forwarded = true, .operation = CloseSessionRequest{}});
@@ -114,10 +116,10 @@ std::string Requests::command_error(std::string_view command) const {
 }
 
 // Returns how many new records, such as counters, `command` can create at most. Returns nullopt if
-// the total could then exceed record_count_max.
+// the number of all records could then exceed record_count_max.
 //
-// The leader also allows for the records that waiting commands will create. A follower can only
-// estimate the total, because its state may be out of date.
+// On the leader, this number includes the records that accepted commands will create once they are
+// applied. On a follower, it is only an estimate, because the follower's state may be out of date.
 std::optional<uint64_t> Requests::records_to_add(std::string_view command) const {
   const uint64_t used = node_.state.machine().record_count() + awaited_record_count_;
   const uint64_t room =
@@ -141,10 +143,10 @@ bool Requests::answer_follower(Endpoint from, const ClientRequest& request) {
   return true;
 }
 
-// Handles a new read. Normally, the read waits until the leader has said how much of the log the
-// answer must include. Two kinds of read do not wait:
-// - If the read names a log entry in `at_least` and this node has applied that entry, it is
-//   answered at once.
+// Handles a new read. Normally, the read waits for the leader to say up to which index this node
+// must apply the log before it answers. Two kinds of read do not wait:
+// - If the client asks only for a state that includes the entry `at_least`, and this node has
+//   applied that entry, it answers at once.
 // - If there is no leader to ask (`can_confirm` is false), the read gets stale data if the client
 //   accepts that, and is refused otherwise.
 void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_confirm) {
@@ -167,10 +169,10 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
 }
 
 // Asks the leader how much of the log this node must apply before it may answer reads (the read
-// index). One request serves all reads that have arrived in this step.
+// index). One request serves all reads that have arrived since the last call.
 //
-// The node also asks now and then without any reads. If it later loses contact with the leader, it
-// can tell clients how old its data may be.
+// The node also asks now and then when no reads are waiting, to learn that its data is up to date.
+// If it later loses contact with the leader, it can thus tell clients how old its data may be.
 void Requests::ask_for_read_index() {
   const Raft& raft = *node_.raft;
   if (node_.now >= ask_at_ && raft.leader() != kNoNode) {
@@ -182,9 +184,9 @@ void Requests::ask_for_read_index() {
     node_.inputs.emplace_back(ReadRequest{context});
     return;
   }
-  // By sending its term, this node promises the leader that it has not voted for a newer leader. It
-  // cannot promise this if the term is not on disk yet, or if its log is damaged. It then sends 0
-  // instead.
+  // The request carries this node's term, which the leader takes as a promise that this node has
+  // not voted in any later term. The node cannot be sure of this if the term is not on disk yet, or
+  // if its log is damaged. It then sends 0 instead.
   const bool promises = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest question;
   question.request_id = context;
@@ -254,11 +256,12 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   forwards_.erase(forward);
 }
 
-// Handles the leader's answer to ask_for_read_index(). The answer says how much of the log this
-// node must apply before it answers the waiting reads.
+// Handles the leader's answer to ask_for_read_index(). The answer is a log index. This node must
+// apply the log up to this index before it answers the waiting reads.
 //
-// The answer also serves older reads that are still waiting, for example because their own request
-// was lost. This is safe, because they too had arrived before the leader answered.
+// Older reads that still have no index get this one too, for example if the request for them was
+// lost. This is safe, because a read may use any index that the leader chose after the read
+// arrived.
 void Requests::on_read_index(const ClientResponse& response) {
   const auto [first, end] = find_context(reads_, response.request_id);
   if (first == end || first->index != LogIndex(0)) {
@@ -274,8 +277,8 @@ void Requests::on_read_index(const ClientResponse& response) {
     read->index = response.index;
     read->by_lease = response.by_lease;
     if (read->query || read->client == kNobody) continue;
-    // This client wants only the read index, not the result of a query. So answer it now, without
-    // waiting until this node has applied the log up to that index.
+    // This client has no query. It only asks how far the log must be applied before a read. So send
+    // it that index now, without waiting until this node has applied the log that far.
     answer(read->client, read->request_id, {.index = response.index});
     read->client = kNobody;
   }
@@ -283,17 +286,18 @@ void Requests::on_read_index(const ClientResponse& response) {
   node_.inputs.emplace_back(Committed{response.index, response.term});
 }
 
-// Returns the first waiting read that has not received its read index yet.
+// Returns the first waiting read for which the leader has not yet said how far the log must be
+// applied.
 std::deque<Requests::WaitingRead>::iterator Requests::first_without_index() {
   return std::partition_point(reads_.begin(), reads_.end(),
                               [](const WaitingRead& read) { return read.index != LogIndex(0); });
 }
 
-// Fails the requests that are waiting for an answer from a former leader. Their clients can then
-// try again at once, instead of waiting for a timeout.
-//
-// Reads fail as soon as this node stops following the old leader. Forwarded commands wait until a
-// new leader is known, because the old leader may still report whether they were applied.
+// Fails the requests that are waiting for an answer from a former leader, so that their clients can
+// try again without waiting for a timeout.
+// - Reads fail as soon as this node stops following the old leader.
+// - Forwarded commands fail only when a new leader is known. Until then, the old leader may still
+//   report whether they were applied.
 void Requests::give_up_old_leader() {
   const NodeId leader = node_.raft->leader();
   leaderless_since_ = leader == kNoNode ? std::min(leaderless_since_, node_.now) : kNever;
@@ -368,7 +372,8 @@ void Requests::forget_write() {
   writes_.pop_front();
 }
 
-// Records special answers to a command, such as refusals, as trace events.
+// Records a trace event if `answer` is the reply to a repeated command, or is one of the refusals
+// listed below.
 void Requests::note_answer(const Answer& answer) {
   if (answer.duplicate) node_.note(NoteKind::retry_answered_from_session);
   switch (answer.reason) {
@@ -381,8 +386,8 @@ void Requests::note_answer(const Answer& answer) {
   }
 }
 
-// Answers the waiting reads, oldest first. The state machine must have applied the log up to the
-// read index before a read is answered, because the read could otherwise return an old value.
+// Answers the waiting reads, oldest first. Each read waits until the state machine has applied the
+// log up to `read.index`, because it could otherwise return an old value.
 void Requests::serve_reads() {
   while (!reads_.empty()) {
     const WaitingRead& read = reads_.front();

@@ -35,16 +35,18 @@ class Requests {
   // ---- Before a Raft step
 
   // Handles a new ClientRequest: accepts it, forwards it to the leader, or refuses it.
-  // `followers_full` is true if so many disks in the group are full that a new command would have
-  // to wait (see Raft::lacks_room()).
+  // `followers_full` is true if so many disks in the group are full that no quorum can store a new
+  // command (see Raft::lacks_room()).
   void admit(Envelope&& envelope, bool followers_full);
   // Proposes all commands that have arrived since the last call, together in a single log entry.
   // This saves work, because replicating an entry costs more than executing a typical command.
   void propose_commands();
-  // Asks how much of the log this node must apply before it can answer the new reads (the read
-  // index). A leader asks its own Raft object, and a follower asks the leader.
+  // Asks for the read index: the log index up to which this node must apply entries before it may
+  // answer the newly arrived reads. A leader asks its own Raft object, and a follower asks the
+  // leader.
   void ask_for_read_index();
-  // Handles an answer from the leader to a forwarded command or to ask_for_read_index().
+  // Handles the leader's answer to a request from this node. The request was either a client's
+  // command that this node has forwarded, or the question from ask_for_read_index().
   void on_leader_answer(Endpoint from, const ClientResponse& response);
 
   // ---- After a Raft step
@@ -56,10 +58,11 @@ class Requests {
   // answer for each command in the entry. This function sends the answers to the clients that wait
   // for them.
   void on_applied(LogIndex index, std::span<const Answer> answers);
-  // Answers the reads for which the state machine has applied enough of the log.
+  // Answers the waiting reads that are ready. A read is ready once the state machine has applied
+  // the log up to the index that the leader chose for this read.
   void serve_reads();
-  // Answers the requests that have waited too long. Also answers those that were waiting for a
-  // leader which this node no longer follows.
+  // Answers two kinds of requests with an error: those that have waited too long, and those that
+  // wait for a node that is no longer this node's leader.
   void give_up();
 
   // Returns the time at which the next waiting request reaches its timeout. give_up() must be
@@ -82,14 +85,16 @@ class Requests {
     Endpoint client;
     uint64_t request_id;
     Time deadline;
-    // The log entry that contains the write. 0: Raft has not accepted the proposal yet.
+    // The index of the log entry that contains the write, or 0 if Raft has not appended the write
+    // to the log yet.
     LogIndex index;
     // The largest number of new records, for example counters, that this write can create in the
     // state machine.
     uint64_t added_record_count;
   };
-  // Stands in for the client of a read that needs no answer. The node starts such reads itself, to
-  // check that its state is up to date (see ask_for_read_index()).
+  // A dummy client address for reads that the node starts itself, and whose answers are sent to
+  // nobody. The node uses such reads to check that its state is up to date (see
+  // ask_for_read_index()).
   static constexpr Endpoint kNobody{0};
   // A read that cannot be answered yet. First, the node finds out how much of the log the answer
   // must include (the read index). Then it waits until it has applied that much. Reads that arrive
@@ -106,7 +111,8 @@ class Requests {
     // True if the leader relied on its lease for this read, instead of asking a quorum to confirm
     // that it still leads (see ClientResponse::by_lease).
     bool by_lease = false;
-    // The client's query. Empty if the client has asked only for the read index (ReadIndexRequest).
+    // The client's query. Empty if the client has asked only how far the log must be applied before
+    // a read is up to date (ReadIndexRequest).
     std::optional<QueryRequest> query;
   };
   // A command that this node has forwarded to the leader. It has two request ids: `request_id` is
@@ -143,37 +149,40 @@ class Requests {
 
   NodeParts& node_;
 
-  // Commands that have arrived in this step and are not proposed yet. They are already encoded as
-  // the data of one log entry, which they will share.
+  // Commands that have just arrived and are not proposed to Raft yet. They will all share one log
+  // entry, and are already encoded as its data.
   std::string commands_;
   uint64_t commands_context_ = 0;
   uint64_t command_count_ = 0;
   uint64_t proposed_count_ = 0;
 
-  // The id (`context`) for the next request that has to wait. Raft or the leader returns the id
-  // with the result, so that this node can find the request again. The ids only increase, which
-  // keeps the queues of waiting requests sorted.
+  // The id (`context`) for the next request that must wait for a result, either from this node's
+  // Raft or from the leader. The result carries the same id, so that this node can find the request
+  // again. The ids only increase, which keeps the queues of waiting requests sorted.
   //
   // After a restart, the ids begin at a new random value, so that late answers to old requests do
   // not match new ones.
   uint64_t next_context_;
   std::deque<WaitingWrite> writes_;
-  // How many new records, such as counters, the waiting writes in writes_ may still create. The
-  // node treats these records as if they already existed when it checks the limit record_count_max.
-  // Otherwise, many writes that arrive together could exceed the limit.
+  // An upper estimate of how many new records, such as counters, the writes that wait in writes_
+  // will create. When the node checks the limit record_count_max, it counts these records as if
+  // they already existed. Otherwise, many writes that arrive together could exceed the limit.
   uint64_t awaited_record_count_ = 0;
-  // The reads that wait for an answer, oldest first. Those at the front already have a read index,
-  // and wait until the log is applied up to it. Those at the back are still waiting for their read
-  // index.
+  // The reads that wait for an answer, oldest first. Each read first waits to learn its read index:
+  // the last log entry that its answer must include. It then waits until this node has applied that
+  // entry.
   std::deque<WaitingRead> reads_;
-  // The id that all reads of the current step share, so that one request for a read index serves
-  // them all. 0: no read has arrived in this step yet.
+  // The id shared by all reads that arrive in the same call of Node::wake(). The shared id lets the
+  // node check only once for all of them that it is up to date. 0: no read has arrived in this call
+  // yet.
   uint64_t new_reads_context_ = 0;
-  // When the node next checks with the leader that its state is up to date, even if no client wants
-  // to read. These checks let it tell clients how old its state may be (see ask_for_read_index()).
+  // The time of this node's next routine check with the leader that the node is up to date. The
+  // checks happen even if no client is reading, so that the node can later tell clients how old its
+  // data may be (see ask_for_read_index()).
   Time ask_at_ = Time::min();
-  // The last time at which this node is known to have been up to date, or Time::min() if there is
-  // none. From this time, the node computes how old an answer may be (ClientResponse::age).
+  // The last time at which this node is known to have applied all committed writes, or Time::min()
+  // if there is no such time. The node uses it to tell a client how far out of date a read may be
+  // (ClientResponse::age).
   Time up_to_date_at_ = Time::min();
   std::deque<Forward> forwards_;
   // The last leader that this node has known, which may be this node itself. A follower forwards
@@ -181,8 +190,9 @@ class Requests {
   NodeId leader_;
   // The time since which this node has known no leader. kNever: the node knows the leader.
   Time leaderless_since_ = kNever;
-  // The highest read index that this node has received. The state machine should apply the log up
-  // to this index at once, because clients are waiting for the answers to their reads.
+  // Before a follower answers a read, the leader tells it up to which index it must apply the log.
+  // This is the highest such index that this node has received. Entries up to it should be applied
+  // at once, because clients are waiting.
   LogIndex apply_wanted_;
 };
 

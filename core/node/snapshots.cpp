@@ -72,7 +72,8 @@ void Snapshots::advance(Time now) {
   maybe_begin(now);
 }
 
-// Gives up the unfinished snapshot. The storage drops it when the next one begins.
+// Abandons the unfinished snapshot. The data that was already written stays in the storage until
+// the node begins another snapshot.
 void Snapshots::drop() {
   phase_ = Phase::kNone;
   written_.reset();
@@ -83,8 +84,8 @@ void Snapshots::drop() {
 Time Snapshots::deadline(Time now) const {
   if (is_reading_state()) return now;
   Time deadline = kNever;
-  // Wake up when the next snapshot is due. If it is already overdue, it is waiting for something
-  // else, such as the end of the previous snapshot, so waking up now would not help.
+  // Wake up when it is time for the next snapshot. If that time has already passed, waking up would
+  // not help: something else is delaying the snapshot, such as an earlier one that is not finished.
   if (due_at_ > now) deadline = due_at_;
   if (node_.storage.is_full()) deadline = std::min(deadline, std::max(room_due_at_, now));
   return deadline;
@@ -93,7 +94,8 @@ Time Snapshots::deadline(Time now) const {
 // ---- Deleting old log entries
 
 // Tells Raft and the storage how much of the log they can delete after a new snapshot. Does nothing
-// until the snapshot is durable and this node has applied all entries that it covers.
+// until the snapshot is durable. Also does nothing while the snapshot is ahead of this node's
+// state, as one received from the leader can be.
 void Snapshots::maybe_adopt() {
   const std::optional<SnapshotId>& held = node_.storage.snapshot();
   if (!held || held->last.index > node_.state.applied_index()) return;
@@ -103,9 +105,9 @@ void Snapshots::maybe_adopt() {
   node_.storage.compact(base);
 }
 
-// Returns the index up to which the log can be deleted, now that a snapshot covers it up to `last`.
-// The node keeps up to kept_log_bytes of the entries before that point, so that a follower that is
-// only slightly behind does not need the whole snapshot.
+// Returns the index of the last log entry that can be deleted, now that a snapshot includes the
+// entries up to `last`. The newest of these entries are kept, at most kept_log_bytes in total, so
+// that a follower that is only slightly behind does not need the whole snapshot.
 LogIndex Snapshots::log_base_after(LogIndex last) const {
   const Log& log = node_.raft->log();
   LogIndex base = std::min(last, node_.raft->durable_index());
@@ -161,8 +163,9 @@ void Snapshots::maybe_begin(Time now) {
   if (applied < held) return;
   if (again) node_.note(NoteKind::snapshot_unreadable, kNoNode, held.value());
   if (!again && applied == held) return;
-  // If no entry was applied since the last attempt, the snapshot would be the same, so skip it. On
-  // a full disk, try anyway, because the last attempt may have failed only for lack of space.
+  // Skip the snapshot if the node has already tried to take one at this index. The exception is a
+  // snapshot that should make room on a full disk (`for_room`). The last attempt may have failed
+  // for lack of space, and some space may have become free since then.
   if (!again && !for_room && applied <= tried_at_) return;
   tried_at_ = applied;
   node_.note(NoteKind::snapshot_begun, kNoNode, applied.value());
@@ -200,8 +203,9 @@ void Snapshots::on_read(const SnapshotId& id, uint64_t piece, const std::string&
       piece_reads_.begin(), piece_reads_.end(),
       [&](const PieceRead& read) { return read.request.id == id && read.request.piece == piece; });
   if (found == piece_reads_.end()) return;
-  // Empty `data` means that the piece could not be read. If it belongs to the newest snapshot, the
-  // node must take a new snapshot to send to the follower.
+  // Empty `data` means that this piece of the snapshot could not be read from the disk. If this is
+  // the node's newest snapshot, the node must take another one, so that it has something to send to
+  // the follower.
   if (data.empty() && node_.storage.snapshot() == id) unreadable_ = true;
   if (!data.empty()) {
     found->request.data = Bytes(data);
@@ -222,10 +226,11 @@ void Snapshots::handle_pieces(Output& output) {
 // ---- Receiving a snapshot from the leader
 
 void Snapshots::receive_piece(SnapshotRequest&& request) {
-  // If the disk is full, this piece cannot be stored, so ignore it. The leader will send it again.
+  // If the disk is full, ignore this piece of the snapshot. The leader will send it again.
   if (node_.storage.is_full()) return;
-  // Ignore the piece if everything in its snapshot is already committed on this node. Raft has
-  // checked this too, but may have installed a newer snapshot since then.
+  // Ignore this piece of a snapshot if the node has already committed all entries that the snapshot
+  // covers. Raft checked this when the piece arrived, but may have installed a newer snapshot since
+  // then.
   if (request.id.last.index <= node_.raft->commit_index()) return;
   // Ignore the piece if this node is not waiting for one: either it is still storing the previous
   // piece, or it already has them all. It asks the leader for the next piece when it is ready.
@@ -260,8 +265,8 @@ void Snapshots::receive_piece(SnapshotRequest&& request) {
   node_.storage.write_piece(request.data.view());
 }
 
-// Tells the leader which piece this node needs next. If this reply is lost, the leader sends the
-// last piece again.
+// Tells the leader which piece of its snapshot this node needs next. If this reply is lost, the
+// leader sends the previous piece again.
 void Snapshots::reply_to_piece(const SnapshotId& id, Term term, uint64_t next_piece, uint64_t round,
                                Time sent_at) {
   const Raft& raft = *node_.raft;
@@ -286,8 +291,9 @@ void Snapshots::on_incoming_written() {
                    incoming.sent_at);
     return;
   }
-  // All pieces have arrived. Check them against the hash and the last index in the snapshot's id. A
-  // mismatch means that somebody has forged the snapshot.
+  // All pieces have arrived. Check them against the hash and the last index in the snapshot's id.
+  // Checksums have already caught accidental damage, so a mismatch means that somebody has forged
+  // the snapshot.
   const bool valid = incoming.loader.is_complete() && incoming.hash == incoming.id.hash &&
                      incoming.loader.applied_index() == incoming.id.last.index;
   if (!valid) {

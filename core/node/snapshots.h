@@ -1,9 +1,9 @@
-// Snapshots does a node's work with snapshots:
+// The class Snapshots is the part of a node that manages snapshots:
 // - It decides when to take a snapshot of the node's own state, and takes it while the node
 //   continues to apply log entries.
 // - It decides how much of the log can be deleted after a snapshot, and makes room on a full disk.
-// - As the leader, it sends its snapshot to followers, one piece at a time.
-// - As a follower, it receives a snapshot from the leader.
+// - On the leader, it sends the snapshot to followers, one piece at a time.
+// - On a follower, it receives a snapshot from the leader.
 #pragma once
 
 #include <cstdint>
@@ -21,8 +21,8 @@ class Snapshots {
   // REQUIRES: `node` outlives this object.
   explicit Snapshots(NodeParts& node) : node_(node) {}
 
-  // Loads the snapshot that the storage has found on disk, if there is one. Returns an empty
-  // string, or a message that says why this is not possible.
+  // Loads the snapshot that the storage has found on disk, if there is one. Returns an error
+  // message if it cannot be loaded, and otherwise an empty string.
   std::string load(const Recovered& recovered);
   // Makes sure that this node begins its next snapshot no later than snapshot_interval after `now`.
   // Call this function when the node starts, and when the option snapshot_interval has changed.
@@ -36,9 +36,9 @@ class Snapshots {
 
   // ---- Before a Raft step
 
-  // Tells Raft when the disk becomes full, and when it has room again. While the disk is full, this
-  // function also tries to free space by deleting log entries that a snapshot covers, at most once
-  // per heartbeat interval.
+  // Tells Raft when the disk becomes full, and when it has room again. While the disk is full, also
+  // tries to free space by deleting log entries that a snapshot covers. It makes at most one such
+  // attempt per heartbeat interval.
   void make_room(Time now);
   // Does the next step of the snapshot that is being written, or begins a new snapshot if one is
   // due. Also tells Raft when a snapshot has become durable.
@@ -66,8 +66,8 @@ class Snapshots {
   enum class Phase : uint8_t {
     // There is no unfinished snapshot.
     kNone,
-    // The node is waiting for the content of the next piece, which comes either from its own state
-    // machine or from the leader.
+    // The node is waiting for the next piece of the snapshot. The piece comes either from the
+    // node's own state machine or from the leader.
     kCollecting,
     // The storage is writing a piece.
     kWriting,
@@ -83,15 +83,16 @@ class Snapshots {
     SnapshotId id;
     // The number of the piece that this node needs next.
     uint64_t next_piece = 0;
-    // The hash of all pieces that have arrived so far. After the last piece, it must be equal to
-    // the hash in `id`.
+    // The hash of all pieces of the snapshot that have arrived so far. After the last piece, it
+    // must equal the hash that the leader has announced in the field `id`.
     uint64_t hash = 0;
-    // These three fields are copied from the message that brought the newest piece. This node
-    // repeats them in its reply, so that the leader knows which message is being answered.
+    // These three fields are copied from the leader's latest message with a piece of the snapshot.
+    // This node repeats them in its reply, so that the leader knows which message is being
+    // answered.
     Term term;
     uint64_t round = 0;
     Time sent_at;
-    // The content of all pieces that have arrived so far.
+    // Holds the content of the snapshot, as far as it has arrived from the leader.
     SnapshotLoader loader;
   };
   // A piece of a snapshot that the storage is reading, and the follower to which it will be sent.
@@ -100,7 +101,7 @@ class Snapshots {
     SnapshotRequest request;
   };
 
-  // Returns true while the storage works on a piece or completes the snapshot.
+  // Returns true while the storage is writing a piece of a snapshot, or is finishing the snapshot.
   bool is_storage_busy() const {
     return (phase_ == Phase::kWriting || phase_ == Phase::kFinishing) && !written_;
   }
@@ -128,8 +129,8 @@ class Snapshots {
   // Reads this node's state, piece by piece, while the node takes a snapshot. Empty when there is
   // nothing left to read.
   std::optional<SnapshotReader> reader_;
-  // The piece that was read last. This is not a local variable, so that its memory can be reused
-  // for the next piece.
+  // The piece of this node's state that reader_ has produced last. Keeping it in a member lets the
+  // next piece reuse its memory.
   std::string own_piece_;
   std::optional<Incoming> incoming_;
   std::deque<PieceRead> piece_reads_;  // oldest first; reads usually complete in this order
@@ -140,14 +141,16 @@ class Snapshots {
   bool unreadable_ = false;
   // The total size of the data in all entries that were applied since the last snapshot began.
   uint64_t applied_bytes_ = 0;
-  // The applied index at which the node began its last snapshot. The node normally takes no new
-  // snapshot until it has applied more entries, because the content would be the same.
+  // The applied index at which the node began its last snapshot. Another snapshot at this index
+  // would have the same content, so the node takes one only if the disk is full or the last
+  // snapshot is unreadable.
   LogIndex tried_at_;
   Time due_at_ = kNever;
 
   // ---- A full disk
-  // What this node has last told Raft about its disk. True: the disk is full. False: the disk has
-  // room.
+  //
+  // True if this node has told Raft that its disk is full, and has not yet reported that there is
+  // room again.
   bool full_ = false;
   // Used only while the disk is full: the time at which make_room() checks again whether the disk
   // has room.

@@ -55,9 +55,11 @@ struct Recovered {
   // The last entry that compaction has removed from the log. `entries` begin right after it. Its
   // index is 0 if nothing was removed yet.
   EntryMark base;
-  // All log entries that were found, without gaps. The first entry has the index base.index + 1.
+  // The log entries that were read from the disk at start-up. Their indexes are consecutive, and
+  // begin at base.index + 1.
   std::vector<Entry> entries;
-  // The newest snapshot, if there is one. It covers at least everything up to `base`.
+  // The newest snapshot, if there is one. It covers at least the entries that compaction has
+  // removed from the log, which end at `base`.
   std::optional<SnapshotId> snapshot;
   // The pieces of this snapshot, in their order.
   std::vector<std::string> pieces;
@@ -75,15 +77,15 @@ struct Recovered {
 struct StorageWrite {
   std::optional<HardState> hard_state;
   // The log entries to write, with consecutive indexes. If they begin at index 7, for example, they
-  // replace all stored entries from 7 on. Even a crash during the write never leaves an old entry
-  // after a new one.
+  // replace all stored entries from 7 on. Even after a crash during the write, the log never
+  // contains new entries followed by leftover old ones.
   std::vector<Entry> entries;
-  // Set if a snapshot from the leader replaces the log. The value is the snapshot's last entry. The
-  // storage deletes all stored entries, and begins a new log after this entry. The snapshot must
-  // already be durable.
+  // If a snapshot from the leader replaces the log, this is the last entry that the snapshot
+  // covers. The storage then deletes all stored entries, and begins a new log after this entry. The
+  // snapshot must already be durable.
   std::optional<EntryMark> reset = {};
-  // True: the repair of this node's damaged log is complete. So when the node is restarted later,
-  // recovery reports the log as undamaged (kWhole) again.
+  // If true, this write records that the node's damaged log has been fully repaired. After a
+  // restart, the storage then reports the log as undamaged (kWhole).
   bool whole = false;
 };
 

@@ -69,8 +69,9 @@ bool Raft::is_up_to_date(const VoteRequest& request) const {
 // Returns true if this node believes that a node other than `candidate` still leads. It then
 // refuses to vote (thesis §4.2.3).
 //
-// A follower believes this if it has heard from that leader within election_timeout_min. A leader
-// always believes it, because it steps down when it loses contact with a quorum.
+// A follower believes this if it has heard from that leader within election_timeout_min. If this
+// node is the leader itself, the result is always true: it would have stepped down if it had lost
+// contact with a quorum.
 bool Raft::hears_other_leader(NodeId candidate) const {
   if (is_leader()) return true;
   return leader_ != kNoNode && leader_ != candidate &&
@@ -95,9 +96,9 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
         0);
   }
-  // Ignore the request if the candidate's term is implausibly high, so that a forged message cannot
-  // use up all term numbers. A pre-vote request contains the candidate's next term, so subtract 1
-  // to get its current term.
+  // Ignore the request if the candidate's term is implausibly high. Otherwise, a forged message
+  // could raise the term to its maximum, and no further election would be possible. A pre-vote
+  // request contains the candidate's next term, so subtract 1 to get its current term.
   if (!is_in_reach(from, pre_vote ? request.term - 1 : request.term)) return;
   if (!pre_vote && request.term > term()) {
     note(NoteKind::higher_term_seen, from, request.term.value(), term().value());
@@ -110,7 +111,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   }
   if (pre_vote) {
     // A granted pre-vote promises nothing: this node's term, vote and timers do not change. The
-    // reply contains the term of the request.
+    // reply repeats the term of the request, so that the candidate knows which election it is for.
     note(NoteKind::pre_vote_granted, from, request.term.value());
     send_durable(from, VoteReply{.term = request.term, .pre_vote = true, .granted = true});
     return;
@@ -166,9 +167,9 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
     return;
   }
   note(NoteKind::transfer_received, from);
-  // If this node wins, it can commit at once, without waiting for the leases of earlier leaders to
-  // end. The leader that is handing over has given up its own lease, and has already waited for all
-  // older ones.
+  // The leader is handing over to this node. A new leader normally cannot commit until the leases
+  // of earlier leaders have ended, because they may still answer reads. Here, there is no need to
+  // wait: the old leader has given up its own lease, and has already waited for all older ones.
   leases_end_at_ = Time::min();
   start_election(/*transfer=*/true);
 }
@@ -180,11 +181,12 @@ void Raft::on_peer_gone(NodeId node) {
   if (role_ != Role::kFollower || leader_ != node || quick_attempts_ > 0) return;
   note(NoteKind::leader_gone, node);
   quick_attempts_ = kQuickAttempts;
-  // A node refuses to vote if it has recently heard from its leader. Pretend that the last contact
-  // was a whole election timeout ago, so that this node can vote for a new leader at once.
+  // The leader is gone, so this node should be able to vote for a new one at once. But a node
+  // refuses to vote if it has recently heard from its leader. So pretend that the last contact was
+  // a whole election timeout ago.
   leader_heard_at_ = std::min(leader_heard_at_, now_ - config_.election_timeout_min);
-  // A node with a full disk does not start its election early, so that a node with free disk space
-  // can win first.
+  // The code below shortens the election timeout. Skip it if this node's disk is full, so that a
+  // node with free disk space can win first.
   if (full_) return;
   // All followers notice at about the same time that the leader is gone. If they all asked for
   // votes at once, the votes would be split, and nobody would win. So the followers begin one after

@@ -45,14 +45,14 @@ struct EntryMark {
   friend bool operator==(const EntryMark&, const EntryMark&) = default;
 };
 
-// Identifies a snapshot. Snapshots with equal ids consist of exactly the same pieces, no matter
-// which nodes have taken them.
+// Identifies a snapshot. Two snapshots with equal ids contain the same bytes and are split into
+// pieces in the same way, even if they come from different nodes.
 struct SnapshotId {
   // The last log entry that the snapshot covers.
   EntryMark last;
   // The number of pieces that the snapshot consists of.
   uint64_t piece_count = 0;
-  // The hash of all pieces in their order, computed with snapshot_hash().
+  // The hash of the snapshot's content. It is computed piece by piece with snapshot_hash().
   uint64_t hash = 0;
 
   friend bool operator==(const SnapshotId&, const SnapshotId&) = default;
@@ -62,8 +62,8 @@ struct SnapshotId {
 // including `piece`. `before` is the hash of all pieces before it, or 0 if `piece` is the first.
 uint64_t snapshot_hash(uint64_t before, std::string_view piece);
 
-// Stands for a vote that a node has forgotten, because its disk was damaged (see
-// HardState::voted_for).
+// A special value for HardState::voted_for. It means that the node no longer knows for whom it has
+// voted, because its disk was damaged.
 inline constexpr NodeId kForgottenVote{UINT64_MAX};
 
 // The term and the vote of a node. A change must be durable before the node sends any message that

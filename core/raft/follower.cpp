@@ -36,9 +36,9 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
   expect_lease(request.lease);
   hear_of_repair(from, request);
   const LogIndex prev = request.prev_log_index;
-  // True if compaction has already removed all entries of this append from the log. There is then
-  // no need to compare the logs: compaction removes only committed entries, and these are the same
-  // on all nodes.
+  // True if all entries in the request are so old that this node's log compaction has already
+  // removed them. There is then no need to compare the logs: compaction removes only committed
+  // entries, and these are the same on all nodes.
   const bool compacted = prev < log_.base_index();
   if (!compacted && (prev > log_.last_index() || log_.term_at(prev) != request.prev_log_term)) {
     refuse_append(from, request);
@@ -60,8 +60,9 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
   }
   verified_index_ = std::max(verified_index_, verified);
   maybe_be_whole();
-  // Commit only up to the last entry of this append (thesis, figure 3.1). Any later entries in this
-  // node's log have not been compared with the leader's log, and may differ from it.
+  // Commit only up to the last entry of the leader's request (thesis, figure 3.1). Any later
+  // entries in this node's log have not been compared with the leader's log, and may differ from
+  // it.
   advance_commit(std::min(leader_commit, verified));
   acknowledge(request, verified);
 }
@@ -69,9 +70,9 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
 // Answers a message from a leader whose term is over. The answer contains the newer term, so that
 // the old leader steps down.
 //
-// Unlike other answers, this one does not copy `round` and `sent_at` from the request. The old
-// leader may be re-elected before the answer arrives, and would then mistake these values for proof
-// that this node follows it.
+// Other answers repeat the request's `round` and `sent_at`, which a leader takes as proof that this
+// node follows it. This answer leaves them out, because the old leader may be re-elected before the
+// answer arrives, and would then be misled.
 void Raft::refuse_stale_term(NodeId from, Term stale) {
   note(NoteKind::append_refused_stale_term, from, stale.value(), term().value());
   send_durable(from, AppendReply{.term = term(),
@@ -100,8 +101,9 @@ bool Raft::can_lead(NodeId from, Term term) {
 }
 
 // Makes this node ignore the leader `from` for a while, because it has sent a message that no
-// honest leader would send. Such a leader may have a forged log, with which it can never commit
-// anything. If its followers ignore it, it has to step down, and another node can be elected.
+// honest leader would send. If that leader's log is forged, it may never be able to commit
+// anything, and would block the group. When its followers ignore it, it has to step down, and
+// another node can be elected.
 void Raft::distrust(NodeId from) {
   distrusted_ = from;
   distrusted_until_ = now_ + kDistrustTimeouts * config_.election_timeout_min;
@@ -132,7 +134,8 @@ bool Raft::is_possible(const AppendRequest& request) const {
 bool Raft::can_change_members(const AppendRequest& request) const {
   const auto is_change = [](const Entry& entry) { return entry.type == EntryType::kMembers; };
   if (std::none_of(request.entries.begin(), request.entries.end(), is_change)) return true;
-  // The index of the newest committed change of the members. Only later changes need to be checked.
+  // The log index of the newest membership change that is committed. Changes up to this index are
+  // known to be genuine, so only later ones need to be checked for forgery.
   const LogIndex settled = members_at_.front().index;
   Members before;
   for (const MembersAt& each : members_at_) {
@@ -250,24 +253,25 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
 
 // Returns true if this node may acknowledge entries now. It must wait in two cases:
 // - The current term is not on disk yet.
-// - A snapshot has replaced the log, but the old log is still on disk. After a crash, the node
-//   could fall back to the old log without noticing that acknowledged entries are missing.
+// - A snapshot has replaced the log in memory, but not yet on disk. A crash could then bring back
+//   the old log, and the node would not notice that it has lost entries that it had acknowledged.
 bool Raft::may_acknowledge() const {
   const auto is_reset = [](const Persisting& write) { return write.reset; };
   return durable_hard_state_.term == term() && !persist_owed_.reset &&
          std::none_of(persisting_.begin(), persisting_.end(), is_reset);
 }
 
-// Tells the leader that the two logs match up to the index `verified`. The answer waits until these
-// entries are on disk.
+// Tells the leader that its log and this node's log match up to the index `verified`. If `request`
+// contains entries, the answer is delayed until they are on disk.
 //
-// Heartbeats are answered at once, so that a node with a slow disk does not seem dead. Such an
-// answer confirms only the entries that are already on disk.
+// A heartbeat contains no entries and is answered at once, so that a node with a slow disk does not
+// seem dead. That answer confirms only the entries that are already on disk.
 void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
   const bool may_answer = may_acknowledge();
   if (durable_index_ < verified || !may_answer) {
     // The answer must wait for the disk. A single acknowledgement will later answer all waiting
-    // appends, so remember only the highest `round` and `sent_at`.
+    // appends. It must repeat the heartbeat round and the sending time of the newest one, so
+    // remember only the highest values.
     owed_round_ = acknowledge_owed_ ? std::max(owed_round_, request.round) : request.round;
     owed_sent_at_ = acknowledge_owed_ ? std::max(owed_sent_at_, request.sent_at) : request.sent_at;
     acknowledge_owed_ = true;
@@ -293,11 +297,12 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
                             .priority = priority()});
 }
 
-// If this node's log is damaged, takes from `request` the index up to which the log must be
-// restored.
+// If this node is repairing its damaged log, stores `request.repair_index`. With this index, the
+// leader says how far the log must be restored.
 //
-// An index that was meant for an earlier repair is ignored. It could be too low, because the node
-// may have lost more entries since then.
+// The log may have been damaged before, so a delayed request may belong to an earlier repair. Its
+// index is then ignored. It could be too low, because the node may have lost more entries since
+// that repair.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
@@ -306,8 +311,8 @@ void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
   repair_index_ = request.repair_index;
 }
 
-// Ends the repair of this node's damaged log as soon as the node durably holds the leader's log up
-// to repair_index_.
+// Ends the repair of this node's damaged log, if the node has copied enough of the leader's log and
+// made it durable. The leader has told it how far to copy: up to repair_index_.
 void Raft::maybe_be_whole() {
   if (!is_repairing() || repair_index_ == LogIndex(0) || persist_owed_.whole) return;
   if (verified_index_ < repair_index_ || durable_index_ < repair_index_) return;
@@ -379,8 +384,8 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
     note(NoteKind::impossible_snapshot, kNoNode, last.index.value());
     become_follower(term(), kNoNode);
   }
-  // The snapshot replaces the whole log, and with it the list of members. A candidate has counted
-  // its votes with the old list, so it must give up its election.
+  // The snapshot replaces the whole log, and with it the list of members. If this node is a
+  // candidate, it must give up its election, because it has counted its votes with the old list.
   if (!is_held && role_ != Role::kFollower) become_follower(term(), kNoNode);
   note(NoteKind::snapshot_installed, kNoNode, last.index.value(), log_.base_index().value() + 1);
   if (is_held) {

@@ -11,7 +11,7 @@
 namespace tally {
 namespace {
 
-// After a leader has tried to hand leadership over to a node with a higher priority, it pauses
+// A leader tries to hand leadership over to a node with a higher priority. If this fails, it pauses
 // before it tries again. The first pause takes kYieldPauseMin election timeouts. Each further pause
 // is twice as long as the one before, up to kYieldPauseMax election timeouts.
 constexpr int kYieldPauseMin = 4;
@@ -169,9 +169,9 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
     }
     if (is_silent(*progress)) silent.push_back(member.id.value());
     const uint64_t lag = log_.last_index() - progress->match_index;
-    // A learner has caught up if it lags only a little, and has acknowledged at least one entry.
-    // The second condition matters if the log is short, because even an empty learner then lags
-    // only a little.
+    // A learner (a non-voting member) has caught up if it lags only a little, and has acknowledged
+    // at least one entry. The second condition matters if the leader's log is short, because even a
+    // learner with no entries then lags only a little.
     const bool has_caught_up =
         progress->match_index > LogIndex(0) && is_close(*progress) && progress->repair == 0;
     if (!now->votes && !has_caught_up) {
@@ -228,8 +228,9 @@ void Raft::maybe_end_change() {
 
 // Updates the list of followers, so that it contains all current members except this node.
 //
-// A new follower may have the same id as an earlier node, whose answers may still be on their way.
-// So the leader ignores answers to messages that it sent to this id before `loss_known_at`.
+// A new follower may replace a node that had the same id and has lost its data. Late answers from
+// that node must not count for the new follower. So the leader ignores answers to messages that it
+// sent to this id before the time `loss_known_at`.
 void Raft::update_followers(Time loss_known_at) {
   std::erase_if(leading_->followers,
                 [&](const Progress& each) { return members().find(each.id) == nullptr; });
@@ -305,8 +306,8 @@ void Raft::on_read_request(const ReadRequest& request) {
 bool Raft::has_lease() const {
   const EntryMark newest = log_.mark_at(commit_index_);
   if (newest.term != term() || leading_->lease_given_up) return false;
-  // Find out when the entry was appended, by this leader's clock. This reverses the calculation in
-  // log_time_now().
+  // Find out when the newest committed entry was appended, by this leader's clock. log_time_now()
+  // has converted that clock's time to the entry's timestamp, so convert it back.
   const uint64_t since_election = newest.log_time - leading_->log_time_base;
   const Time appended_at =
       leading_->log_time_anchor + Duration(static_cast<int64_t>(since_election));
@@ -314,8 +315,9 @@ bool Raft::has_lease() const {
 }
 
 // Returns how much longer this leader or an earlier one may answer reads without asking a quorum.
-// The leader sends this duration to its followers. If one of them is elected, it waits this long
-// before it commits, so that those reads cannot miss a commit.
+// The leader sends this duration to its followers. A follower that becomes leader waits this long
+// before it commits anything. Otherwise, the old leader could still answer reads with outdated
+// values.
 Duration Raft::longest_lease() const {
   return leases_end_at_ > now_ ? std::max(config_.lease, leases_end_at_ - now_) : config_.lease;
 }
@@ -440,12 +442,12 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
   progress.next_index = std::min(held, log_.last_index()) + 1;
 }
 
-// Decides up to which index each follower with a damaged log must copy the leader's log
-// (repair_index).
+// Sets repair_index for each follower with a damaged log. The follower must copy the leader's log
+// up to this index.
 //
 // An outdated leader could choose too low an index, so a quorum must first confirm that this node
-// still leads. If the follower has also forgotten its vote, all other voters must confirm it (see
-// round_confirmed_by_all_except()).
+// still leads. If the follower has also forgotten its vote, it may have voted for a rival outside
+// that quorum. So all other voters must then confirm (see round_confirmed_by_all_except()).
 void Raft::confirm_repairs() {
   for (Progress& progress : leading_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
@@ -499,8 +501,9 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
     return;
   }
   LogIndex agree = log_.last_index_not_above(reply.conflict_index, reply.conflict_term);
-  // If the two logs differ even at base_index(), the follower needs entries that the leader has
-  // already deleted. Move `agree` below base_index(), which makes replicate_to() send the snapshot.
+  // `agree` is the last index at which the two logs may match. If they differ even at base_index(),
+  // the last entry that the leader has deleted, only the snapshot can help the follower. Moving
+  // `agree` below base_index() makes replicate_to() send it.
   if (agree == log_.base_index() && log_.term_at(agree) > reply.conflict_term) agree = agree - 1;
   progress.state = Progress::State::kProbe;
   progress.probe_outstanding = false;
@@ -600,8 +603,9 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   }
   if (progress.state == Progress::State::kProbe) {
     // The leader is still searching for the last entry on which both logs agree. It sends one
-    // append and waits for the answer. Meanwhile, its heartbeats repeat the append without the
-    // entries, which would be wasted if the follower is down.
+    // append and waits for the answer. Meanwhile, it repeats that append as its heartbeat, but
+    // without the entries. The follower may be down, and sending them again and again would then be
+    // a waste.
     if (!progress.probe_outstanding || heartbeat_due) {
       send_append(progress, progress.next_index - 1, !progress.probe_outstanding);
       progress.probe_outstanding = true;
@@ -624,17 +628,18 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   // Send a heartbeat. It has no entries, so the follower can answer without waiting for its disk.
   //
   // Normally, prev_log_index names the last entry sent, so that the follower refuses the heartbeat
-  // if that entry was lost. But the heartbeat could overtake entries that were sent only a moment
-  // ago. In that case, name the last acknowledged entry instead.
+  // if that entry was lost. But if entries were sent only a moment ago, the heartbeat could
+  // overtake them and be refused although nothing was lost. In that case, name the last
+  // acknowledged entry instead.
   const bool fresh =
       !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
   const LogIndex known = fresh ? progress.match_index : progress.next_index - 1;
   send_append(progress, std::max(known, log_.base_index()), /*with_entries=*/false);
 }
 
-// Returns true if the leader should wait a little before it sends new entries to this follower. A
-// follower that is not needed for a quorum gets its entries in larger batches, which saves disk
-// syncs (see RaftConfig::deferral).
+// Returns true if the leader should wait a little before it sends new entries to this follower. The
+// leader waits only if it does not need the follower for a quorum. More entries collect meanwhile,
+// so the follower syncs its disk less often (see RaftConfig::deferral).
 //
 // The wait ends early if a heartbeat is due or leadership is being handed over.
 bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
@@ -741,13 +746,13 @@ void Raft::maybe_commit() {
 }
 
 // Chooses the followers that get new entries at once. The leader chooses only as many as it needs
-// for a quorum, which is normally one in a group of three. The others are marked as `deferred`:
-// they get the entries a little later, which saves disk syncs.
+// for a quorum. In a group of three, one follower is normally enough. The others are marked as
+// `deferred`: they get the entries a little later and in larger batches, which saves disk syncs.
 //
 // A chosen follower stays chosen until it becomes slow or fails.
 void Raft::choose_deferred() {
   if (config_.deferral == Duration(0)) return;
-  // How many followers must get new entries at once:
+  // How many followers must get new entries immediately, while the others can get them later:
   // - normally a quorum minus one, because the leader is part of the quorum;
   // - a whole quorum, if the leader's own disk is lagging;
   // - all followers while the voters are changing, because a commit then needs two quorums.
@@ -795,11 +800,12 @@ std::vector<Raft::Follower> Raft::followers() const {
   return result;
 }
 
-// Reports to the caller of step() which waiting reads may now be answered. A read may be answered
-// once a quorum has confirmed that this node still leads, or at once if the leader has a lease.
+// Reports to the caller of step() which waiting reads may now be answered. A read normally waits
+// until a quorum has confirmed that this node still leads. It need not wait while the leader has a
+// lease, during which no other leader can commit.
 //
-// Repairs of damaged followers wait for the same kind of confirmation, so they are handled here
-// too.
+// The repair of a follower's damaged log also waits for such a confirmation from a quorum, so it is
+// handled here too.
 void Raft::confirm_reads() {
   confirm_repairs();
   std::deque<Leadership::PendingRead>& reads = leading_->pending_reads;

@@ -21,8 +21,8 @@ struct Leadership {
       // The leader does not know yet up to which entry the follower's log is equal to its own. To
       // find out, it sends one append at a time, and waits for the answer.
       kProbe,
-      // The leader knows up to which entry the follower's log is equal to its own. So it sends new
-      // entries without waiting for the answers to earlier ones.
+      // The normal state: the leader has found the point up to which the follower's log matches its
+      // own. It sends the entries after this point without waiting for the answers to earlier ones.
       kPipeline,
       // The follower needs entries that compaction has removed from the leader's log. The leader
       // sends its snapshot instead, one piece at a time.
@@ -33,42 +33,45 @@ struct Leadership {
     LogIndex match_index;
     // The next entry to send. Always above match_index.
     LogIndex next_index;
-    // Used only in the state kProbe. True while the leader waits for the answer to an append. Until
-    // the answer arrives, it sends this follower only heartbeats.
+    // True while the leader waits for the answer to an append that probes where the two logs match
+    // (State::kProbe). Until the answer arrives, the leader sends this follower only heartbeats.
     bool probe_outstanding = false;
-    // Used only in the state kPipeline: the last index of each append that the follower has not
-    // acknowledged yet.
+    // For each append that the follower has not acknowledged yet: the index of its last entry. Used
+    // only in the state kPipeline, in which the leader sends appends without waiting for answers.
     std::deque<LogIndex> inflight;
-    // Used only in the state kPipeline: when the leader sent the newest append that had entries.
+    // When the leader last sent log entries to this follower. Used only in the state kPipeline.
     Time appended_at;
-    // When match_index last increased. The leader needs this time if the follower says that it
-    // lacks entries which it has already acknowledged. If it says so about an append that was sent
-    // after this time, it has really lost the entries. Otherwise, its answer may just have been
-    // delayed.
+    // The time at which match_index last increased. It helps the leader to judge a refusal in which
+    // the follower claims to lack entries that it has already acknowledged. If the refused append
+    // was sent after this time, the follower has really lost the entries. Otherwise, the refusal
+    // may just be an old, delayed message.
     Time matched_at;
-    // Used only in the state kPipeline: when this state began. The leader ignores refusals of
-    // appends that it sent before this time, because it has since found where the two logs match.
+    // When `state` last changed to kPipeline, because the leader had found where the follower's log
+    // matches its own. Refusals of appends that were sent before this time are out of date, so the
+    // leader ignores them. Not used in other states.
     Time pipeline_since;
     // True if the leader briefly holds back new entries from this follower and then sends them
     // together, so that the follower syncs its disk less often. The leader does this for followers
     // that it did not need for the last commit.
     bool deferred = false;
-    // The leader may briefly hold back new entries from this follower, to send more of them at once
-    // (see `deferred`). This is the time at which it must send them. kNever: no entries are being
-    // held back.
+    // The time at which the leader must send the entries that it is holding back from this
+    // follower. It holds them back briefly to send more of them at once (see `deferred`). kNever:
+    // no entries are being held back.
     Time entries_due_at = kNever;
     // Used only in the state kSnapshot: the snapshot that the leader is sending to this follower.
     SnapshotId sending;
-    // Used only in the state kSnapshot: the number of the piece that the follower needs next.
+    // Used only in the state kSnapshot. The snapshot is sent in numbered pieces, and this is the
+    // piece that the follower needs next.
     uint64_t next_piece = 0;
-    // Used only in the state kSnapshot: when the leader sent the piece that the follower has not
-    // answered yet. kNever: the follower has answered all pieces that were sent.
+    // When the leader most recently sent a piece of its snapshot to this follower, or kNever if no
+    // piece is waiting for an answer. Used only in the state kSnapshot.
     Time piece_sent_at = kNever;
-    // The number of the newest round of heartbeats that this follower has answered. Before the
-    // leader answers reads, it uses such a round to check that it still leads (see read_round).
+    // The leader numbers its rounds of heartbeats (see read_round), and this is the highest number
+    // that the follower has answered. Before the leader serves a read, it uses these answers to
+    // check that it still leads.
     uint64_t round_acknowledged = 0;
-    // When the leader sent the newest message that the follower has answered, by the leader's
-    // clock. It is not the time at which the answer arrived.
+    // The time at which the leader sent the newest message that the follower has answered, by the
+    // leader's clock. It is not the time at which the answer arrived.
     Time contact_at;
     // When this leader was last told that the process of the follower has ended (see PeerGone).
     Time gone_at = Time::min();
@@ -86,13 +89,14 @@ struct Leadership {
     // When the leader last learned that the follower has lost entries. Answers to earlier messages
     // may acknowledge the lost entries, so the leader ignores them.
     Time loss_known_at = Time::min();
-    // Used only while the follower's log is damaged. The leader tells the follower how much of the
-    // log to restore only after a round of heartbeats has confirmed that it still leads. This is
-    // the number of that round (see read_round).
+    // The number of the round of heartbeats that the repair of this follower's damaged log waits
+    // for (see read_round). When a quorum has answered this round, the leader knows that it still
+    // leads. Only then does it tell the follower how much of the log to restore.
     uint64_t repair_round = 0;
-    // The index up to which the follower must restore its damaged log. An outdated leader could
-    // choose too low an index. So the leader first checks that it still leads, and only then copies
-    // this value to repair_index and sends it.
+    // The provisional index up to which the follower must restore its damaged log. It is
+    // provisional because a leader that has already been replaced could choose too low an index.
+    // Once the leader has confirmed that it still leads, it stores the index in repair_index and
+    // sends it to the follower.
     LogIndex repair_asked;
     // The repair of the follower's damaged log is complete when the follower durably holds the log
     // up to this index. 0: not known yet.
@@ -132,16 +136,17 @@ struct Leadership {
   // entry is committed, the leader does not know which older entries are committed.
   LogIndex term_start_index;
   // The leader commits nothing before this time. Until then, an earlier leader may still answer
-  // reads on its own (see RaftConfig::lease), and its answers would miss the new commits.
-  // Time::min(): there is no need to wait.
+  // reads without asking a quorum (see RaftConfig::lease), and its answers would miss the new
+  // commits. The value is Time::min() if there is no need to wait.
   Time commits_from = Time::min();
 
   // The number of the newest round of heartbeats. Before a leader answers reads, it begins a new
   // round to check that it still leads (thesis §6.4). Followers copy the number into their answers,
   // so the leader can tell when a quorum has answered this round.
   uint64_t read_round = 0;
-  // True if read_round was increased in this Raft step. The leader must then send a heartbeat to
-  // every follower at once, so that they can confirm that it still leads.
+  // True if the leader has just begun a new round of heartbeats (read_round) for waiting reads. It
+  // must then send a heartbeat to every follower at once, so that they can confirm that it still
+  // leads.
   bool read_round_new = false;
   std::deque<PendingRead> pending_reads;
 
@@ -152,9 +157,10 @@ struct Leadership {
   Time transfer_until;
   // True: the leader has asked transfer_to to start an election.
   bool transfer_sent = false;
-  // True once the leader has asked a follower to take over. The leader must then stop using its
-  // lease for reads, because the follower will not wait for the lease to end. This holds even if
-  // the transfer is cancelled, because the request may still reach the follower.
+  // True once the leader has asked a follower to take over. The leader must then stop answering
+  // reads on its own, even if its lease still allows this: the follower will not wait for the lease
+  // to end. The flag stays true if the transfer is cancelled, because the request may still reach
+  // the follower.
   bool lease_given_up = false;
 
   // The leader computes the timestamps of new entries from these two values. log_time_base is the

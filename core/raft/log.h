@@ -27,8 +27,8 @@ class Log {
     for (Entry& entry : entries) append(std::move(entry));
   }
 
-  // Returns the index of the base, which is the entry before the first entry in this log. 0:
-  // compaction has not removed any entry yet.
+  // Returns the index of the last entry that compaction has removed, or 0 if it has removed none.
+  // The log begins right after this entry, which is called its base.
   LogIndex base_index() const { return base_.index; }
   const EntryMark& base() const { return base_; }
   LogIndex last_index() const { return last_index_; }
@@ -47,16 +47,17 @@ class Log {
           index.value(), base_.index.value(), last_index().value());
     return index == base_.index ? base_.term : entries_[index - base_.index - 1].term;
   }
-  // Returns the index, the term and the timestamp of the entry at `index`. This also works for
-  // base_index(), the last entry that compaction has removed.
+  // Returns the index, the term and the timestamp of the entry at `index`. The log still remembers
+  // these three values for the last entry that compaction has removed, so `index` may also be
+  // base_index().
   // REQUIRES: base_index() <= index <= last_index()
   EntryMark mark_at(LogIndex index) const {
     if (index == base_.index) return base_;
     const Entry& entry = at(index);
     return {entry.index, entry.term, entry.log_time};
   }
-  // Returns true if the log contains the entry `mark`. The last entry that compaction has removed
-  // (the base) also counts as contained.
+  // Returns true if the log has an entry with the index and the term of `mark`. This includes the
+  // last entry that compaction has removed, because the log still remembers its index and term.
   bool holds(const EntryMark& mark) const {
     return mark.index >= base_.index && mark.index <= last_index() &&
            term_at(mark.index) == mark.term;
@@ -108,15 +109,15 @@ class Log {
   }
 
   // Searches backwards from the index `limit` for an entry whose term is at most `term`, and
-  // returns its index. The search stops at base_index().
+  // returns its index. If there is none, returns base_index(), or `limit` if that is lower.
   //
   // The leader and a follower use this to find where their logs agree. It lets them skip a whole
   // term of conflicting entries in one round trip (thesis §3.5).
   LogIndex last_index_not_above(LogIndex limit, Term term) const {
     LogIndex high = limit < last_index() ? limit : last_index();
     // Terms never decrease within a log, so a binary search is possible. A linear search would be
-    // slow in a long log, and an attacker could keep this node busy with messages that contain low
-    // terms.
+    // slow: an attacker could send messages with a very low term, and each would make this node
+    // scan its whole log.
     LogIndex low = high < base_.index ? high : base_.index;
     while (low < high) {
       const LogIndex middle = high - (high - low) / 2;
@@ -133,8 +134,8 @@ class Log {
   EntryMark base_;
   // entries_[i] has the index base_.index + 1 + i.
   std::deque<Entry> entries_;
-  // Always base_.index + entries_.size(). It is stored because computing the size of a deque is
-  // slow, and Raft needs this index all the time.
+  // The index of the last entry, which is always base_.index + entries_.size(). It is stored
+  // because computing the size of a deque is slow, and Raft needs this index all the time.
   LogIndex last_index_;
   uint64_t data_bytes_ = 0;
 };

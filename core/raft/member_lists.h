@@ -38,8 +38,8 @@ bool waits_to_join(const std::vector<Member>& members, NodeId id, uint64_t direc
 
 class MemberLists {
  public:
-  // The largest number of members in a list that another node has reported. While the members of
-  // the group are changing, such a list contains the old and the new members.
+  // The size limit for a list of members that another node reports. It is twice the usual limit,
+  // because during a change of the members, such a list contains both the old and the new members.
   static constexpr size_t kReportedMax = 2 * kMembersMax;
 
   // The list from the node's own log.
@@ -49,30 +49,33 @@ class MemberLists {
   // If `from` is not a member itself, the report is ignored, so that strangers cannot fill the
   // memory.
   //
-  // Pass kNoNode as `from` to store the list from this node's own data directory. If the log was
-  // lost, that list may be the newest one that this node has.
+  // This node also keeps a copy of the list in its data directory, outside the log. Pass kNoNode as
+  // `from` to store that copy. It matters if the log was lost, because the node may then have no
+  // newer list.
   void add_report(NodeId from, MemberList list);
 
-  // Looks up the node `id` in this node's own list of members, and then in all newer lists that
-  // other nodes have reported. Returns the matches in that order. The pointers are valid until a
-  // list changes.
+  // Returns the entry for the node `id` from each list of members that contains it. This node's own
+  // list is searched first, and then all newer lists that other nodes have reported. The pointers
+  // are valid until a list changes.
   std::vector<const Member*> find(NodeId id) const;
   // Returns true if the node `id` with the data directory `directory_id` is a member, according to
   // this node's own list or to a newer list that another node has reported.
   bool contains(NodeId id, uint64_t directory_id) const;
-  // Returns true if this node's own list of members contains the node `id` with the data directory
-  // `directory_id`. The directory matters because a node that replaces a lost node has the same id
-  // (see core/raft/replaced.h).
+  // Returns true if the node `id` is the member that this node has listed, and not a replacement
+  // with the same id. Their data directories tell them apart (see core/raft/replaced.h). Lists that
+  // other nodes have reported are ignored.
   //
-  // Set `was_added` if the node `id` joined after the group was founded.
+  // Set `was_added` if the node `id` joined after the group was founded. If no directory is listed
+  // for `id`, as for a founding member, the result is `!was_added`.
   bool is_listed(NodeId id, uint64_t directory_id, bool was_added) const;
 
  private:
   bool may_report(NodeId from) const;
 
   MemberList own_;
-  // The newest list of members that each other node has reported, by node id. The list from this
-  // node's own data directory is also kept here, under kNoNode.
+  // Nodes tell each other their lists of members. This map holds the newest list from each sender,
+  // by the sender's id. The special key kNoNode holds the list that is stored in this node's own
+  // data directory.
   std::map<NodeId, MemberList> reports_;
 };
 

@@ -29,11 +29,11 @@ struct Member {
   // The id of the member's data directory (see Identity::directory_id). If the member comes back
   // with a different directory, it has lost its log and its vote, so the other nodes refuse it.
   //
-  // For the founding members of the group, this field is 0. The other nodes learn their directory
-  // ids when they first connect to them.
+  // For a founding member of the group, this field is 0. The other nodes learn such a member's
+  // directory id when they first connect to it.
   uint64_t directory_id = 0;
-  // The address of the member, as HOST:PORT. If it is empty, every node finds the address in its
-  // own options. Raft does not use the address.
+  // The address of the member, as HOST:PORT. If it is empty, the other nodes look up the member's
+  // address in their configuration. Raft does not use the address.
   std::string address = {};
 
   friend bool operator==(const Member&, const Member&) = default;
@@ -82,8 +82,8 @@ class Members {
   // Returns the members that belong to the group now, sorted by id. During a change, these are all
   // members from before and after it.
   std::vector<Member> all() const;
-  // Returns the member with this id, or null if there is none. During a change, this function also
-  // finds members from before the change.
+  // Returns the member with this id, or null if there is none. While the group is changing its
+  // voters, searches both the old and the new members.
   const Member* find(NodeId id) const;
   // Returns true if the node `id` is a voter. During a change of the voters, both the old and the
   // new voters are included.
@@ -94,12 +94,13 @@ class Members {
   // the change with a second entry (see without_previous()).
   // REQUIRES: members_error(next) is empty, !is_changing().
   Members change_to(std::vector<Member> next) const;
-  // Returns only the new members, without those from before the current change. The leader writes
-  // the result into the log entry that completes the change.
+  // Returns the members as they will be after the current change, without the list from before the
+  // change. The leader writes the result into the log entry that completes the change.
   Members without_previous() const { return Members(members_); }
 
-  // Returns true if one log entry may change the members from `before` to this list. An honest
-  // leader makes no other changes.
+  // Returns true if a single log entry may change the members from `before` to this list. A change
+  // takes two entries: the first lists both the old and the new members, and the second only the
+  // new ones. A correct leader never skips either.
   bool can_follow(const Members& before) const;
 
   // Returns the largest value that a quorum of the voters has reached. get(id) returns the value of
@@ -128,8 +129,8 @@ class Members {
   // example, if get() returns 9, 7 and 4 for three voters, the result is 7.
   template <class Value, class Get>
   static Value majority_value(const std::vector<Member>& members, const Get& get) {
-    // A leader calls this function several times in each step, so it must be fast. The union saves
-    // the time for filling the array with zeros.
+    // Wrapping the array in a union prevents it from being filled with zeros. The saved time
+    // matters, because a leader calls majority_value() several times in each step.
     union Uninitialised {
       Uninitialised() {}
       std::array<Value, kVotersMax> values;

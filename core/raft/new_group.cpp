@@ -14,9 +14,10 @@ constexpr uint64_t kSkippedTerms = 1000;
 
 // Creates the log entries that make `self` the only member of the group.
 //
-// Nodes that join later accept only an ordinary change of the members. So the function creates the
-// usual two entries: one begins the change, and one ends it (see core/raft/members.h). If an
-// earlier change is unfinished, an extra entry ends it first.
+// Nodes that join later will read these entries, and would refuse an irregular change of the
+// members. So the function creates the same two entries as any other change: one begins it, and one
+// ends it (see core/raft/members.h). If an earlier change is unfinished, an extra entry ends it
+// first.
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,
                         const Member& self) {
   NewGroup group{.hard_state = {term + kSkippedTerms, self.id}, .entries = {}};

@@ -1,6 +1,6 @@
-// If most nodes of a group are lost for good, one of the remaining nodes can form a new group.
-// `tallyctl unsafe-recover` does this while the node is stopped. It adds the result of
-// form_new_group() to the log of the node, which is then the only member of its group.
+// If most nodes of a group are lost for good, one of the remaining nodes can form a new group with
+// itself as the only member. form_new_group() creates the log entries for this change. `tallyctl
+// unsafe-recover` adds them to the node's log while the node is stopped.
 #pragma once
 
 #include <vector>

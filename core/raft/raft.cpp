@@ -15,8 +15,9 @@ namespace {
 // set the largest possible term, after which there could be no more elections.
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
 constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
-// A leader that steps down because its disk is slow reports the priority 0 for this many election
-// timeouts. This keeps the next leader from handing leadership straight back to it.
+// A leader that steps down because its disk is slow then reports its priority for leadership as 0,
+// the lowest. It does so for this many election timeouts, so that the next leader does not hand
+// leadership straight back to it.
 constexpr int kUnfitTimeouts = 60;
 
 }  // namespace
@@ -71,8 +72,8 @@ void Output::Persist::merge(const Persist& later) {
   hard_state |= later.hard_state;
   whole |= later.whole;
   if (later.reset) {
-    // A reset replaces the whole log, so the entries that were waiting to be written are no longer
-    // needed.
+    // The later write replaces the whole log, so the entries that were waiting to be written are no
+    // longer needed.
     reset = true;
     first_index = LogIndex(0);
   }
@@ -342,7 +343,7 @@ bool Raft::may_campaign() const {
   });
 }
 
-// If `entry` contains new members, this node uses them from now on.
+// If `entry` contains a new list of the group's members, this node switches to that list at once.
 void Raft::learn_members(const Entry& entry) {
   if (entry.type != EntryType::kMembers) return;
   std::optional<Members> members = Members::decode(entry.data.view());
@@ -357,11 +358,11 @@ void Raft::forget_members_after(LogIndex last) {
   while (members_at_.back().index > last) members_at_.pop_back();
 }
 
-// Records that a leader may keep answering reads on its own until the duration `lease` has passed.
-// If this node becomes the leader, it commits nothing until then, because those reads would miss
-// the new commits.
+// Records that the current leader may hold a lease: for the duration `lease`, it may answer reads
+// without asking the other nodes. If this node takes over, it commits nothing until the lease ends,
+// because the old leader's reads would miss the new commits.
 //
-// The value comes from a message that may be forged, so it is limited to one election timeout. No
+// `lease` comes from a message that may be forged, so it is limited to one election timeout. No
 // real lease is longer.
 void Raft::expect_lease(Duration lease) {
   if (lease <= Duration(0)) return;
@@ -385,8 +386,9 @@ void Raft::become_follower(Term term, NodeId leader) {
     leading_.reset();
     reset_election_deadline();
   }
-  // A node that has forgotten its votes may already have voted in the new term. It stores
-  // kForgottenVote as its vote, so that it cannot vote a second time.
+  // If disk damage has erased this node's votes, it may already have voted in the new term without
+  // knowing it. So it stores the placeholder kForgottenVote as its vote, which keeps it from voting
+  // a second time.
   if (term > hard_state_.term) set_hard_state(term, votes_lost() ? kForgottenVote : kNoNode);
   role_ = Role::kFollower;
   leader_ = leader;

@@ -63,9 +63,10 @@ struct RaftConfig {
   // The voters with which the group was founded. The node uses this list until its log or snapshot
   // contains a newer one. For a node that joins the group later, the list is empty.
   std::vector<NodeId> voters;
-  // The id of this node's data directory (see Member::directory_id), or 0 if it is not known. It
-  // distinguishes this node from a lost node that had the same node id. This node must not start an
-  // election on the basis of an old list of members that names the lost node.
+  // The id of this node's data directory (see Member::directory_id), or 0 if it is not known. A
+  // node that replaces another one can have the same node id, but has a different directory id.
+  // This shows the new node that a vote in an old list of members belongs to its predecessor, and
+  // gives it no right to start an election.
   uint64_t directory_id = 0;
   // Each election timeout is a random time from election_timeout_min to twice that. A node with a
   // full disk waits 2 * election_timeout_min longer, so that nodes with free disk space are elected
@@ -83,7 +84,8 @@ struct RaftConfig {
   uint64_t priority = 1;
   // The largest number of entries in one append message.
   uint64_t append_entry_count_max = 256;
-  // The largest number of data bytes in one append message. A single entry may be larger.
+  // The largest number of data bytes in one append message. As an exception, an entry that is
+  // larger than this is sent in a message of its own.
   uint64_t append_bytes_max = 256 << 10;
   // The leader sends at most this many append messages to a follower before it waits for an answer.
   uint64_t inflight_append_count_max = 16;
@@ -131,21 +133,21 @@ struct Propose {
   uint64_t context;
   Bytes data;
 };
-// Asks this leader how much of the log must be applied before a linearizable read can be answered
-// (the read index, thesis §6.4). The result comes in Output::reads_ready or Output::reads_refused,
-// with the same `context`. Several reads can share one request.
+// Asks this leader for a read index (thesis §6.4). Once the log is applied up to that index, a
+// linearizable read can be answered. The result comes in Output::reads_ready or
+// Output::reads_refused, with the same `context`. Several reads can share one request.
 struct ReadRequest {
   uint64_t context;
 };
-// Tells a follower that the leader has committed the entry with this index and term. The follower
-// learns this from the leader's answer to a ReadIndexRequest. It can then apply the entry and
-// answer its reads at once, without waiting for the next append.
+// Reports that the leader has committed the entry with this index and term. A follower gets this
+// information with the leader's answer to a ReadIndexRequest. It can then apply the entry and
+// answer the waiting reads at once, instead of waiting for the next append.
 struct Committed {
   LogIndex index;
   Term term;
 };
-// Reports that data is durable now: the data of the request `persist_number` (see Output::persist),
-// and of all earlier requests.
+// Reports that the storage has made data durable. Raft numbers its requests to store data (see
+// Output::persist), and all requests up to and including `persist_number` are now complete.
 struct Synced {
   uint64_t persist_number;
 };
@@ -156,12 +158,12 @@ struct SnapshotSaved {
   SnapshotId id;
   LogIndex base;
 };
-// Reports that a snapshot from the leader is now durable on this node. The caller has also loaded
-// the snapshot, and is ready to replace the content of the state machine with it.
+// Tells Raft that a snapshot from the leader is now durable on this node. The node has also loaded
+// the snapshot into memory, and is ready to replace the content of the state machine with it.
 struct SnapshotInstalled {
   SnapshotId id;
-  // The members of the group according to the snapshot. Empty if the members had never changed when
-  // the snapshot was taken.
+  // The members of the group according to the snapshot. Empty if the group still had its original
+  // members, because no membership change came before the snapshot.
   Members members = {};
 };
 // Reports that the disk has become full (`full` is true), or that it has room for new entries again
@@ -198,8 +200,8 @@ struct PeerGone {
 struct ChangeMembers {
   std::vector<Member> members;
 };
-// One input of Raft::step(). A step without any input is valid: the caller makes such a step when
-// the time Output::deadline has come.
+// One input of Raft::step(). A step may also have no inputs at all. The caller makes such a step to
+// let Raft handle its timeouts (see Output::deadline).
 using Input = std::variant<Received, Propose, ReadRequest, Committed, Synced, SnapshotSaved,
                            SnapshotInstalled, StorageFull, Transfer, PeerGone, ChangeMembers>;
 
@@ -209,31 +211,33 @@ using Input = std::variant<Received, Propose, ReadRequest, Committed, Synced, Sn
 struct Output {
   // Messages that the caller must send at once.
   std::vector<Envelope> send_now;
-  // Messages that reveal this node's new term or vote. The caller must not send them until the term
-  // and the vote are on disk, which is when the write request `persist_number` is complete.
+  // Messages that reveal this node's new term or vote. The caller must hold them back until the
+  // term and the vote are on disk. `persist_number` identifies the disk write to wait for.
   std::vector<Envelope> send_after;
 
   // What the caller must make durable after this step. The hard state (term and vote) must be
   // written before the entries.
   struct Persist {
-    // True: write Raft::hard_state(), which consists of the term and the vote.
+    // True if the caller must write the term and the vote (Raft::hard_state()) to disk.
     bool hard_state = false;
     // True: delete the stored log, because a snapshot from the leader has replaced it. The next
     // entry that is written follows Raft::log().base(), the last entry that the snapshot covers.
     bool reset = false;
-    // Write all entries of Raft::log() from this index on. They replace everything that is stored
-    // from this index on. 0: there are no entries to write.
+    // The index of the first entry to write, or 0 if there are no entries to write. The caller must
+    // write this entry and all later ones in Raft::log(). They replace whatever is stored from this
+    // index on.
     LogIndex first_index = {};
-    // True: record on disk that the repair of this node's damaged log is complete. Once this is
-    // durable, the node votes and acknowledges entries again.
+    // If true, the caller must write to disk that the repair of this node's damaged log is
+    // complete. Once this is durable, the node votes and acknowledges entries again.
     bool whole = false;
 
     bool empty() const { return !hard_state && !reset && !whole && first_index == LogIndex(0); }
     // Combines this request with a later one, so that the storage needs only one write for both.
     void merge(const Persist& later);
   } persist;
-  // The number of Raft's newest write request. Each step whose `persist` is not empty increases it.
-  // When the data is durable, the caller passes this number back in the input Synced.
+  // The number of Raft's newest write request. It grows whenever Raft returns a `persist` that is
+  // not empty. When that data is durable, the caller tells Raft so by passing it a Synced with this
+  // number.
   uint64_t persist_number = 0;
 
   // A proposal that is now in the log of this leader. It is not committed yet.
@@ -241,19 +245,18 @@ struct Output {
     uint64_t context;
     LogIndex index;
   };
-  // The proposals that this step has appended to the log, in log order.
+  // The proposals that this call of Raft::step() has appended to the log, in log order.
   std::vector<Accepted> accepted;
-  // The proposals that this node has refused. Each is identified by the number in Propose::context.
-  // They will never enter the log, because this node does not lead or because it is handing
-  // leadership over.
+  // The proposals that this node has refused, because it is not the leader or is handing leadership
+  // over. They will never enter the log. Each is identified by the number in Propose::context.
   std::vector<uint64_t> refused;
 
-  // A read that the caller may answer. This node has made sure that it still led after the read
-  // arrived, either by asking a quorum or by means of its lease.
+  // A read that the caller may answer, because this node has confirmed that it was still the leader
+  // after the read arrived. The node has either heard from a quorum, or holds a lease: a period in
+  // which no other leader can be elected.
   struct ReadReady {
     uint64_t context;
-    // The caller answers the read as soon as the state machine has applied the log up to this
-    // index.
+    // The read may be answered as soon as the state machine has applied the log up to this index.
     LogIndex index;
     bool by_lease = false;  // this node has a lease, and has not waited for a quorum
   };
@@ -326,8 +329,9 @@ class Raft {
   // 2. everything that is due at the time `now`, such as heartbeats and timeouts,
   // 3. changes of the members,
   // 4. proposals.
-  // Moves the content out of `inputs`. Clears `out` first, so that the caller can use the same
-  // object for every step.
+  //
+  // The `inputs` are moved from, so do not use them afterwards. `out` is cleared first, so the same
+  // object can be used for every step.
   // REQUIRES: `now` is not before the time of the previous step.
   void step(Time now, std::span<Input> inputs, Output& out);
 
@@ -369,8 +373,8 @@ class Raft {
   // be added. A founding member knows them from the start. Other nodes learn them from a committed
   // log entry.
   bool has_joined() const { return !members_at_.front().members.list().empty(); }
-  // Returns true while a change of the members is under way. The change ends when its last log
-  // entry is committed.
+  // Returns true while a change of the members is under way. A change can take several log entries,
+  // and ends when the last of them is committed.
   bool is_changing_members() const {
     return members().is_changing() || members_at_.back().index > commit_index_;
   }
@@ -381,34 +385,34 @@ class Raft {
   // Returns the newest durable snapshot on this node. It was taken by this node or came from a
   // leader.
   const std::optional<SnapshotId>& snapshot() const { return snapshot_; }
-  // Returns true if the current term is durable. Before that, no message may reveal the term to
-  // another node.
+  // Returns true if the current term is durable. Until it is, this node must not send the term to
+  // another node, because a crash could still take this node back to an older term.
   bool is_term_durable() const { return durable_hard_state_.term == hard_state_.term; }
-  // Returns true if this node leads and is sending its snapshot to a follower that has answered
-  // lately.
+  // Returns true if this node is the leader and is sending its snapshot to a follower. A follower
+  // counts only if it has answered within the last election_timeout_min.
   bool is_sending_snapshot() const;
   // Returns true while this node's log is damaged and is being repaired. The log then lacks entries
   // that the node once held durably.
   bool is_repairing() const { return repair_ != 0; }
-  // Returns true while this node's damaged log is being repaired, and the node has also forgotten
-  // its term and its vote.
+  // Returns true if this node is repairing its damaged log, and has lost its term and its vote in
+  // the damage.
   bool votes_lost() const { return is_repairing() && hard_state_.voted_for == kForgottenVote; }
   // Returns the index up to which this node must store the leader's log to complete the repair of
   // its own damaged log. Returns 0 if the log is not damaged, or if no leader has sent the index
   // yet.
   LogIndex repair_index() const { return is_repairing() ? repair_index_ : LogIndex(0); }
-  // Returns true if this node leads, but the disks of so many voters are full that no quorum can
-  // store new entries. A command that is proposed now would have to wait for room on a disk. Reads
-  // and no-op entries need no room, so they still work.
+  // Returns true if this node leads, but no quorum can store new entries, because too many voters
+  // have a full disk. A command that is proposed now would have to wait for free space. Reads still
+  // work. So do no-op entries, because the storage reserves space for them.
   bool lacks_room() const;
-  // Returns the index up to which the follower `from` must apply the log before it answers a read.
+  // Returns the index up to which the follower `from` must apply the log before answering a read.
   // `its_term` is the term in the follower's request.
   //
-  // Returns 0 if the leader cannot name the index without asking other nodes. The caller must then
-  // use a ReadRequest instead.
+  // Returns 0 if this shortcut is not possible, for example because the leader and this follower
+  // alone are not a quorum. The caller must then pass a ReadRequest to step() instead.
   LogIndex read_index_for(NodeId from, Term its_term) const;
-  // Returns the highest index that a quorum would hold durably if the leader's own disk had already
-  // synced its whole log.
+  // Returns the highest index that a quorum has stored. Followers count only with the entries that
+  // they have synced. The leader counts with its whole log, synced or not.
   // REQUIRES: is_leader()
   LogIndex replicated_index() const;
   // What this leader knows about one of its followers, for status reports.
@@ -423,8 +427,7 @@ class Raft {
     // The follower durably holds this leader's log up to this index. 0: the leader does not know
     // yet.
     LogIndex match_index;
-    // When the leader sent the newest message that this follower has answered, by the leader's
-    // clock.
+    // The send time of the newest message that this follower has answered, on the leader's clock.
     Time contact_at;
     // True if the follower seems to be down: it has not answered for an election timeout, or its
     // process has ended.
@@ -456,12 +459,13 @@ class Raft {
     // entries are removed from the end of the log before that, this index is lowered.
     LogIndex last_index;
     HardState hard_state;
-    // When Raft made the request. A leader steps down if the request is not complete after
-    // election_timeout_min, because its disk may hang.
+    // The time at which Raft asked the storage for this write. If the write takes longer than
+    // election_timeout_min, a leader suspects that its disk hangs, and steps down.
     Time since;
     // True if this storage request completes the repair of the node's damaged log.
     bool whole;
-    // True if this request also tells the storage that a snapshot has replaced the whole log.
+    // True if this storage request includes deleting the stored log, because a snapshot from the
+    // leader has replaced it.
     bool reset;
   };
   // ---- Functions for all roles, defined in raft.cpp
@@ -566,17 +570,18 @@ class Raft {
   uint64_t round_confirmed_by_all_except(const Progress& progress) const;
   Time quorum_contact_at() const;
   LogTime log_time_now() const;
-  // Returns the largest value that a quorum has reached. For example, if three voters have the log
-  // indexes 9, 7 and 4, the result is 7.
+  // Returns the highest value, such as a log index, that a quorum has reached. For example, if
+  // three voters have the log indexes 9, 7 and 4, the result is 7.
   //
-  // `own` is the leader's value, and get(progress) returns a follower's value. A follower with a
-  // damaged log gets the value `least`, so that it cannot help to form a quorum.
+  // `own` is the leader's value, and get(progress) returns a follower's value. `least` is the
+  // lowest possible value. It is used for a follower with a damaged log, which must not help to
+  // form a quorum.
   template <class Value, class Get>
   Value quorum_value(Value own, Value least, Get get) const;
 
   RaftConfig config_;  // only set_seed() changes it
   Time now_;
-  // The output of the current step. Null between two steps.
+  // Points to the `out` argument of step() while that function runs. Null at all other times.
   Output* out_ = nullptr;
 
   // ---- State that every role has
@@ -595,12 +600,12 @@ class Raft {
   // leader_ is kNoNode.
   Time leader_heard_at_;
   Time election_deadline_;
-  // The earliest time at which a message may again raise this node's term by a large amount. Only
-  // one such jump is allowed per election timeout, so that forged messages cannot quickly use up
-  // all term numbers (see is_in_reach()).
+  // Until this time, no message may raise this node's term by more than kTermStepMax. Only one such
+  // large jump is allowed per election timeout, so that forged messages cannot quickly use up all
+  // term numbers (see is_in_reach()).
   Time next_leap_at_ = Time::min();
-  // How many election timeouts this node has chosen in the current term. This number is an input of
-  // the random function, so that each timeout gets a different length.
+  // How many election timeouts this node has chosen in the current term. The pseudo-random length
+  // of a timeout is computed from this count, so that each timeout gets a different length.
   uint64_t election_attempt_ = 0;
   // How many of the next election timeouts are very short. Normally 0. The node uses short timeouts
   // when it learns that the leader's process has ended, so that a new leader is elected quickly.
@@ -608,13 +613,15 @@ class Raft {
   // True: the storage has no room for new entries (see StorageFull).
   bool full_ = false;
   uint64_t priority_;
-  // After stepping down because its disk is slow, this node reports the priority 0 until this time.
-  // This keeps the new leader from handing leadership straight back to it.
+  // Until this time, the node reports that its priority for becoming leader is 0. The time is set
+  // when it steps down because its disk is slow, so that the new leader does not hand leadership
+  // straight back to it.
   Time unfit_until_ = Time::min();
 
-  // What the current step needs to have written to disk. finish_step() passes it to the caller in
-  // Output::persist. Initially `hard_state` is set, so that the first step writes the recovered
-  // term and vote again and they are certain to be durable.
+  // Collects what must be written to disk while Raft handles the current input. finish_step()
+  // passes it to the caller in Output::persist. It starts with a request to write the term and the
+  // vote (`hard_state`), because the values that the node has read at start-up may not be durable
+  // yet.
   Output::Persist persist_owed_{.hard_state = true};
   // The number of the newest persist request (see Output::persist).
   uint64_t persist_number_ = 0;
@@ -626,36 +633,40 @@ class Raft {
   LogIndex durable_index_;
   HardState durable_hard_state_;
 
-  // 0 if this node's log is complete. If the log is damaged, this is the id of the repair, which is
-  // different for each repair.
+  // While this node repairs its damaged log: an id that distinguishes this repair from earlier
+  // ones. 0 if the log needs no repair.
   uint64_t repair_;
-  // Used while this node repairs its damaged log. The repair is complete when the node has copied
-  // the leader's log up to this index, and has made it durable. 0: the current leader has not sent
-  // this index yet.
+  // The index up to which this node must durably store the leader's log to complete the repair of
+  // its own damaged log. 0: the current leader has not sent this index yet. Used only during a
+  // repair.
   LogIndex repair_index_;
 
-  // If this node becomes the leader, it must not commit anything before this time. Until then, an
-  // earlier leader may still answer reads on its own (see RaftConfig::lease), and its answers would
-  // miss the new commits. Time::min(): there is no need to wait.
+  // If this node becomes the leader, it must not commit anything before this time. An earlier
+  // leader may hold a lease until then, which lets it answer reads without asking other nodes (see
+  // RaftConfig::lease). Its answers would not include the new commits. Time::min() means that there
+  // is no need to wait.
   Time leases_end_at_ = Time::min();
 
   // ---- State of a follower
 
   // This node's log is known to match the current leader's log up to this index. 0: not known.
   LogIndex verified_index_;
-  // True: an append has arrived that must be acknowledged as soon as its entries are durable.
+  // True if this follower owes the leader an acknowledgement for entries that it has received. It
+  // sends the acknowledgement as soon as these entries are durable.
   bool acknowledge_owed_ = false;
-  // The `round` and `sent_at` of the newest append that is not acknowledged yet. The
-  // acknowledgement will repeat both, so that the leader knows which message it answers. Used only
-  // if acknowledge_owed_ is true.
+  // The `round` and `sent_at` of the newest AppendRequest that this follower has not acknowledged
+  // yet. The acknowledgement will repeat both, so that the leader knows which request is being
+  // answered. Used only if acknowledge_owed_ is true.
   uint64_t owed_round_ = 0;
   Time owed_sent_at_;
-  // The last leader that has sent entries or a snapshot that contradict committed entries. This
-  // node does not accept it as a leader until the time distrusted_until_.
+  // A leader that this node ignores until the time distrusted_until_, because that leader has sent
+  // entries or a snapshot that conflict with committed entries. Only the most recent such leader is
+  // remembered.
   NodeId distrusted_;
   Time distrusted_until_ = Time::min();
-  // The `round` and `sent_at` of the newest snapshot piece from the leader. This node repeats both
-  // when it acknowledges the installed snapshot, so that the leader knows which message it answers.
+  // The fields `round` and `sent_at` of the newest SnapshotRequest from the leader. When the
+  // snapshot is installed, this node copies both into its reply, so that the leader can match the
+  // reply to its request.
   uint64_t snapshot_round_ = 0;
   Time snapshot_sent_at_;
 
@@ -667,9 +678,10 @@ class Raft {
 
   // What this node needs to remember only as the leader. Empty while it does not lead.
   std::optional<Leadership> leading_;
-  // A leader pauses between its attempts to hand leadership over to a follower with a higher
-  // priority (see maybe_yield()). yields_from_ is when the latest pause ends, and yield_pause_ is
-  // its length. Both keep their values when this node steps down.
+  // A leader tries to hand leadership over to a follower with a higher priority, but pauses between
+  // attempts (see maybe_yield()). yields_from_ is the earliest time for the next attempt.
+  // yield_pause_ is the length of the pause before it. Both keep their values when this node steps
+  // down.
   Time yields_from_;
   Duration yield_pause_{};
 };

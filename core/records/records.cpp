@@ -17,23 +17,25 @@ namespace {
 
 // When the reply to a query has this many bytes, no more records are added to it.
 constexpr size_t kReplyBytes = size_t{32} << 10;
-// The limit on the work for one request. Each step has a cost: examining a record, for example,
-// costs kRecordCost plus a little for its labels. The limit is reached after about 8,000 records,
-// or a few milliseconds.
+// The limit on the work for one request, in cost points. For example, examining a record costs
+// kRecordCost points, plus a few for its labels. The limit is reached after about 8,000 records, or
+// a few milliseconds.
 //
 // These numbers decide which commands are refused, so all nodes must agree on them. A new release
 // cannot simply change them.
 constexpr uint64_t kCostMax = uint64_t{2} << 20;
 constexpr uint64_t kRecordCost = 200;
-// The minimum cost of checking a record against one requirement of a selector, such as "env=prod".
-// Because of this cost, a selector with hundreds of requirements reaches kCostMax early, and cannot
-// keep a node busy for long.
+// The minimum cost of checking a record against one condition of a selector, such as "env=prod". A
+// request stops when its costs add up to kCostMax. So a selector with hundreds of conditions
+// examines fewer records, and cannot keep a node busy for long.
 constexpr uint64_t kRequirementCost = 20;
-// The cost of adding or removing one label of a record, which requires an update of the index. A
-// command may spend at most kCostMax. If it spends all of that on labels, it can take 100 ms.
+// How much of a command's work budget (kCostMax) it takes to add or remove one label of a record.
+// Each such change must also update the index. A command that spends its whole budget on labels can
+// take 100 ms.
 constexpr uint64_t kChangedLabelCost = 100;
-// A request tests at most this many label values in the index. Without the limit, a selector such
-// as "cpu>4" would test every value of the label "cpu", however many there are.
+// Limits the work of searching the index of labels. For example, to find the records that match
+// "cpu>4", a request compares each stored value of the label "cpu" with 4. After this many values,
+// the request stops searching the index.
 constexpr size_t kSearchedValuesMax = 2000;
 
 std::string key_of(std::string_view table, std::string_view id) {
@@ -58,8 +60,8 @@ std::string changed_labels(std::string_view labels, const RecordRequest& request
   if (request.verb == RecordRequest::Verb::kMerge) {
     for_each_label(labels, [&](std::string_view label) {
       const size_t equals = label.find('=');
-      // Keep the record's old label, unless the command sets or removes it. In that case, the label
-      // is already in `all`, so emplace() does nothing.
+      // Keep the record's old label. If the command sets or removes this label, its key is already
+      // in `all`, so emplace() does nothing and the command's change wins.
       all.emplace(label.substr(1, equals - 1), label.substr(equals + 1));
     });
   }
@@ -173,7 +175,8 @@ std::string Records::plan(const RecordRequest& request, std::vector<Change>& cha
 }
 
 // Applies `change` to its record, and gives the record the version `version`. Also updates the
-// index and the hash. If a snapshot is being taken, first saves the old record for it.
+// index of labels and the hash of all records. If a snapshot is being taken, first saves the old
+// record, because the snapshot must not include the change.
 void Records::store(Change&& change, uint64_t version) {
   const std::string table(table_in(change.key));
   auto found = records_.find(change.key);
@@ -272,8 +275,9 @@ Records::Found Records::find(const RecordRequest& request) const {
     }
     return found;
   }
-  // Merge the subsets, so that the records are examined in the order of their IDs. Each subset is
-  // already sorted, and no record is in two of them.
+  // The index has returned the possible matches as several subsets of the records. Merge them, so
+  // that the records are examined in the order of their IDs. Each subset is already sorted, and no
+  // record is in two of them.
   using Range = std::pair<Subset::const_iterator, Subset::const_iterator>;
   const auto begins_later = [](const Range& a, const Range& b) {
     return a.first->first > b.first->first;

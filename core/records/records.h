@@ -31,8 +31,8 @@ class Records final : public StateMachine {
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
   bool read(std::string_view query, std::string& reply) const override;
   uint64_t hash() const override;
-  // The snapshot's first item holds `version_`, the number of commands that have changed something.
-  // Each further item holds one record.
+  // Begins a snapshot, which is a list of items. The first item holds `version_`, the number of
+  // commands that have changed something. Each further item holds one record.
   std::unique_ptr<SnapshotSource> begin_snapshot() override;
   std::unique_ptr<StateMachine> make_new() const override { return std::make_unique<Records>(); }
   std::string load(std::string_view item) override;
@@ -50,8 +50,8 @@ class Records final : public StateMachine {
   // The records that a request selects.
   struct Found {
     std::vector<Subset::value_type> records;
-    // If the search has stopped early because it reached a limit, this is the key of the record
-    // after which the next request should continue. Empty if the search is complete.
+    // The key of the record after which the next request should continue the search. Set only if
+    // the search has stopped early because it reached a limit, and empty otherwise.
     std::string_view last;
   };
   // A change of one record. `labels` are its new labels, and nullopt means that the record is

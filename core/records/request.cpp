@@ -75,7 +75,8 @@ std::string parse_labels(std::string_view text, RecordRequest& request) {
   return fmt::format("the labels have {} bytes, and at most {} are allowed", bytes, kLabelBytesMax);
 }
 
-// Reads the words after the selector of a query: `limit N` and `after ID`.
+// Parses the optional `limit N` and `after ID` at the end of a query, and stores them in `request`.
+// Returns an empty string on success, and otherwise an error message.
 std::string parse_page(std::string_view text, RecordRequest& request) {
   for (std::string_view word = take_word(text); !word.empty(); word = take_word(text)) {
     const std::string_view value = take_word(text);

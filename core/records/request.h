@@ -68,16 +68,16 @@ struct RecordRequest {
   uint64_t limit = kRecordCountMax;
 };
 
-// Reads a command or a query. Returns an empty string, or a message that says what is wrong. After
-// an error, `request` must not be used.
+// Parses `text`, a command or a query, into `request`. Returns an empty string on success, and
+// otherwise an error message. After an error, `request` must not be used.
 std::string parse_record_request(std::string_view text, RecordRequest& request);
 
 // If the reply to a query says that more records follow, returns the ID after which the next query
 // must continue. Otherwise, returns an empty string.
 std::string_view next_record(std::string_view reply);
 
-// Converts the reply to a command or a query into a JSON object. `index` is the log index to which
-// the reply belongs.
+// Converts `reply`, the result of a command or a query, into a JSON object. `index` is the log
+// index of the command, or of the last entry that the query has seen.
 std::string record_reply_json(std::string_view reply, LogIndex index);
 
 }  // namespace tally

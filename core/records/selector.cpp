@@ -63,8 +63,8 @@ bool take(std::string_view symbol, std::string_view& text) {
   return true;
 }
 
-// Removes the first word from `text` and returns it. The result is empty if `text` begins with an
-// operator, a parenthesis or a comma.
+// Removes the first word from `text` and returns it. Returns an empty string if `text` begins with
+// a symbol such as '=', '(' or ',' instead of a word.
 std::string_view take_word(std::string_view& text) {
   skip_spaces(text);
   const std::string_view word = text.substr(0, text.find_first_of(kWordEnds));

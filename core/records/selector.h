@@ -29,11 +29,12 @@ class Selector {
   static constexpr size_t kBytesMax = 1500;
 
   enum class Operator : uint8_t { kIn, kNotIn, kExists, kNotExists, kGreater, kLess };
-  // One condition of a selector. For example, "env=prod, !canary" has two requirements. A record is
-  // selected only if it meets all of them.
+  // One condition on the labels of a record. For example, the selector "env=prod, !canary" has two:
+  // `env` must be "prod", and there must be no label `canary`. A record is selected only if it
+  // meets all conditions.
   struct Requirement {
-    // The key of the label, with a space before it and '=' after it, such as " env=". In this form,
-    // it can be searched for in a record's labels.
+    // The text to search for in a record's labels, such as " env=" for the label key "env". The
+    // space and the '=' ensure that a longer key, such as "myenv", does not match.
     std::string label;
     Operator op = Operator::kExists;
     // Used only by kIn and kNotIn: the listed values, sorted. The operators = and == are stored as
@@ -46,12 +47,13 @@ class Selector {
     bool matches(std::string_view labels) const;
   };
 
-  // Reads a selector. An empty text selects all records. Returns an empty string, or a message that
-  // says what is wrong. After an error, `selector` must not be used.
+  // Parses a text such as "env=prod, cpu>4" into `selector`. An empty text selects all records.
+  // Returns an empty string on success, and otherwise an error message. After an error, `selector`
+  // must not be used.
   static std::string parse(std::string_view text, Selector& selector);
 
-  // Returns true if a record with these labels is selected. `labels` has the form that is described
-  // at the top of this file.
+  // Returns true if a record with these labels is selected. `labels` is sorted by key and has a
+  // space before each label, as in " env=prod tier=db".
   bool matches(std::string_view labels) const;
   const std::vector<Requirement>& requirements() const { return requirements_; }
 

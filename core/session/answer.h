@@ -13,7 +13,8 @@ struct Answer {
   Reason reason = Reason::kNone;
   // The log entry at which the command was executed or refused.
   LogIndex index = {};
-  // What the state machine has answered. Empty if the command did not reach the state machine.
+  // What the state machine has answered. Empty if the command was refused before it reached the
+  // state machine, for example because its session has expired.
   std::string reply = {};
   // True if the client has repeated a request that was already executed. The request was not
   // executed again, and this answer is a copy of the first one.

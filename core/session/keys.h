@@ -28,9 +28,9 @@ namespace tally {
 
 class Keys {
  public:
-  // Advances the time to `now`, the timestamp of the current log entry. Removes the keys that have
-  // been kept long enough (see Key::forgotten_at).
-  // REQUIRES: log time does not go back.
+  // Sets the current time to `now`, the timestamp of the log entry that is being applied. Removes
+  // the idempotency keys that have been kept long enough (see Key::forgotten_at).
+  // REQUIRES: `now` is not earlier than in the previous call.
   void set_time(LogTime now);
 
   // Answers a request. The result is written to `answer`, whose memory is reused. `index` is the
@@ -45,7 +45,8 @@ class Keys {
   // REQUIRES: request.kind == kExecuteOnce.
   void execute(const LogCommand& request, LogIndex index, StateMachine& machine, Answer& answer);
 
-  // Returns true if the table already contains the key of `request`, or has room for it.
+  // Returns true if the idempotency key of `request` is already in this table, or if there is room
+  // for it.
   //
   // One client must not be able to fill the table. So each IP address may take at most half of the
   // room that the others have left. In a table for 1,000 keys, the first address can take 500, the
@@ -53,31 +54,35 @@ class Keys {
   bool has_room_for(const LogCommand& request) const;
 
   size_t size() const { return keys_.size(); }
-  // Returns a hash of all keys and their answers. This is fast, because every change updates the
-  // hash.
+  // Returns a hash of all idempotency keys and the replies stored for them. This is fast, because
+  // the hash is updated at every change.
   uint64_t hash() const { return hash_sum_; }
 
-  // These functions save the idempotency keys in a snapshot and load them again. Each key is one
-  // item of the snapshot. See the functions of the same names in core/state_machine.h.
+  // These functions save the idempotency keys in a snapshot and load them again. The keys are saved
+  // and loaded one at a time, so `item` holds the bytes of one key. See the functions of the same
+  // names in core/state_machine.h.
   std::unique_ptr<SnapshotSource> begin_snapshot();
   bool load(std::string_view item);
 
  private:
   struct Key {
-    // The log time at which this idempotency key expires. A command that arrives later with the
-    // same key is treated as a new command, and is executed.
+    // When this idempotency key expires, measured by the timestamps in the log. A command that
+    // arrives later with the same key is treated as a new command, and is executed.
     LogTime expires_at;
-    // The log time at which this key is removed from the table. This is a while after the key has
-    // expired. Until then, a client that asks about its command is told "expired". Afterwards, it
-    // is told "never applied", even if the command was applied.
+    // When this key is removed from the table, measured by the log's timestamps. Between expires_at
+    // and this time, a client that asks about its command is told "expired". After this time, no
+    // trace of the command is left, so the client is told "never applied" even if it was applied.
     LogTime forgotten_at;
     // The IP address of the client that first used this idempotency key.
     Origin origin;
     Remembered remembered;
   };
   // Identifies a quota of idempotency keys. Each client address has two quotas: one for commands,
-  // and one for the question "was my command executed?", which may also need to store a key. So a
-  // client that has used up its quota for commands can still ask about their results.
+  // and one for the question "was my command executed?". So a client that has used up its quota for
+  // commands can still ask about their results.
+  //
+  // A question needs a quota because the answer "no" also stores the key, to stop the command from
+  // being executed later.
   struct Share {
     Origin origin;
     bool is_question = false;
@@ -99,16 +104,18 @@ class Keys {
 
   LogTime now_;
   Capture::Map keys_;
-  // How many idempotency keys are stored under each quota (see Share). Quotas with no keys are left
-  // out. Keys from the special address 0 are not counted, because this address has no quota.
+  // How many idempotency keys each client IP address has in the table, so that its quota can be
+  // enforced. An address has two separate counts (see Share). Counts of zero are left out. The
+  // address 0 means "no quota", so its keys are not counted.
   std::map<Share, uint64_t> share_counts_;
-  // A min-heap of the times at which keys must be removed from the table. If a new command reuses
-  // an expired key, the key gets a new time. Its old time stays in the heap, but is ignored.
+  // A min-heap of the times at which idempotency keys must be removed from the table. An expired
+  // key stays in the table for a while. If a new command reuses it meanwhile, the key gets a new
+  // time. Its old time stays in the heap, but is ignored.
   std::vector<Deadline> deadlines_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all keys
-  // Lets a snapshot read the keys as they were when it began. Before you change a key, call
-  // capture_->keep(), which saves the old value for the snapshot. Null if no snapshot is being
-  // taken.
+  // Lets a snapshot read the idempotency keys as they were at the start of the snapshot. Before you
+  // change a key, call capture_->keep(), which saves the old value for the snapshot. Null if no
+  // snapshot is being taken.
   Capture* capture_ = nullptr;
 };
 

@@ -27,8 +27,8 @@ struct LogCommand {
   // These numbers are stored on disk and sent to other nodes, so never give an old number a new
   // meaning.
   enum class Kind : uint64_t {
-    // Opens a session. The number of the session is the index of the log entry, so a log entry can
-    // open only one session.
+    // Opens a session. The session's number is the index of the log entry that contains this
+    // command. So one log entry can open only one session.
     kOpenSession = 1,
     // Ends a session at once. Has no effect if the session does not exist.
     kCloseSession = 2,
@@ -46,34 +46,37 @@ struct LogCommand {
   // Used only by kOpenSession. If this many sessions are open already, the command is refused.
   uint64_t session_count_max = 0;
 
-  // The session to which the command belongs. For kOpenSession, only the secret is set, because the
-  // session has no number yet. Not used for kExecuteOnce.
+  // The id of the command's session, which consists of a number and a random secret. For
+  // kOpenSession, only the secret is set, because the session has no number yet. Not used for
+  // kExecuteOnce.
   SessionId session = {};
 
   // Used only by kExecute: the number of the request within its session.
   uint64_t sequence = 0;
-  // Used only by kExecute: the lowest request number for which the client has no answer yet. The
-  // session deletes its stored answers to all lower numbers.
+  // The lowest request number for which the client has no answer yet. The client has the answers to
+  // all lower numbers, so the nodes can delete their stored copies. Used only if `kind` is
+  // kExecute.
   uint64_t first_outstanding = 0;
 
   // Used only by kExecuteOnce: the idempotency key, by which the nodes recognise repetitions of the
   // request.
   Bits128 key = {};
-  // Used only by kExecuteOnce: the nodes remember the idempotency key for this many nanoseconds.
-  // Time is measured by the timestamps of the log entries.
+  // How long the nodes remember the request's idempotency key, in nanoseconds. They measure this
+  // time by the timestamps of the log entries. Used only in commands of kind kExecuteOnce.
   uint64_t key_lifetime_ns = 0;
   // Used only by kExecuteOnce: the nodes store at most this many idempotency keys at the same time.
   uint64_t key_count_max = 0;
   // Used only by kExecuteOnce: the client's IP address, which is needed to limit the number of
-  // idempotency keys per address. 0: only the overall limit `key_count_max` applies.
+  // idempotency keys per address. It is 0 if the address is unknown or exempt from that limit. Only
+  // the overall limit `key_count_max` applies then.
   Origin origin = {};
-  // Used only by kExecuteOnce: the nodes store at most this many idempotency keys for one client
-  // address (see also Keys::has_room_for()).
+  // The nodes store at most this many idempotency keys for one client IP address (see also
+  // Keys::has_room_for()). Used only by commands that have such a key (kExecuteOnce).
   uint64_t origin_key_count_max = 0;
 
-  // Used only by kExecute and kExecuteOnce: the command for the state machine. If it is empty,
-  // nothing is executed. The client then only wants to know whether its earlier request was
-  // executed.
+  // The command for the state machine. An empty command executes nothing, and only asks whether the
+  // earlier request with the same sequence number or idempotency key was executed. Used only if
+  // `kind` is kExecute or kExecuteOnce.
   std::string_view command = {};
 };
 
@@ -86,8 +89,9 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
 // Appends `command` to the data of a log entry.
 void append_log_command(const LogCommand& command, std::string& data);
 
-// Reads the first command in `data`, and removes it from `data`. `command` refers to the bytes of
-// `data`. Returns false if the bytes are not a valid command.
+// Parses the first command in `data` into `command`, and advances `data` past it. `command` points
+// into the original bytes, so they must outlive it. Returns false if the bytes are not a valid
+// command.
 bool read_log_command(std::string_view& data, LogCommand& command);
 
 }  // namespace tally

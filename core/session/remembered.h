@@ -1,9 +1,10 @@
 // Remembered: the stored result of a request. If the client sends the request again, it gets the
 // same answer, and the request is not executed a second time. A client can also ask for the result
-// of a request.
+// without repeating the command.
 //
-// Sessions (core/session/sessions.h) and keys (core/session/keys.h) both store such results. They
-// differ in how a client identifies its request, and in how long the result is stored.
+// Such results are stored for sessions (core/session/sessions.h) and for idempotency keys
+// (core/session/keys.h). The two differ in how a client identifies its request, and in how long the
+// result is stored.
 #pragma once
 
 #include <cstdint>
@@ -37,8 +38,10 @@ struct Remembered {
   // Answers a repeated request: copies the stored answer to `out`, and marks it as a duplicate.
   //
   // `command` must be the same as the first time, or empty if the client only asks for the result.
-  // Any other command is rejected with the reason kOtherCommand. If the stored answer is
-  // kNeverApplied, there is no first command to compare with, so every request gets that answer.
+  // Any other command is rejected with the reason kOtherCommand.
+  //
+  // If the first request only asked for the result, there is no command to compare with. Every
+  // request then gets the stored answer, which is kNeverApplied.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

@@ -53,8 +53,8 @@ std::span<const Answer> ReplicatedState::apply(const Entry& entry) {
   if (entry.type == EntryType::kMembers) members_ = *Members::decode(entry.data.view());
   std::string_view data = commands_in(entry);
 
-  // Advance the log time to the timestamp of this entry. Leaders never let the timestamps go back,
-  // so std::max() is only a precaution.
+  // The timestamp of this entry becomes the current time of the replicated state. Leaders never let
+  // the timestamps go back, so std::max() is only a precaution.
   log_time_ = std::max(log_time_, entry.log_time);
   sessions_.set_time(log_time_);
   keys_.set_time(log_time_);

@@ -28,13 +28,14 @@ class ReplicatedState {
   // REQUIRES: `machine` is in its initial state.
   explicit ReplicatedState(std::unique_ptr<StateMachine> machine) : machine_(std::move(machine)) {}
 
-  // Applies the next log entry. First advances the log time to the time in the entry, so that old
-  // sessions and idempotency keys expire. Then executes the entry's commands, if it has any, in
-  // their order. Returns one answer for each command. The answers are valid until the next call of
-  // apply().
-  // REQUIRES: entry.index == applied_index() + 1.
+  // Applies the next log entry, in two steps:
+  // 1. Advances log_time() to the entry's timestamp, so that old sessions and idempotency keys
+  //    expire.
+  // 2. Executes the entry's commands, if it has any, in their order.
   //
-  // If the data of the entry cannot be decoded, a CHECK fails and stops the node.
+  // Returns one answer for each command. The answers are valid until the next call of apply(). If
+  // the entry cannot be decoded, a CHECK fails and stops the node.
+  // REQUIRES: entry.index == applied_index() + 1.
   std::span<const Answer> apply(const Entry& entry);
   // Checks in advance whether apply() can apply `entry`. Returns an empty string, or a message that
   // says what is wrong with the entry. The result does not depend on the current state.

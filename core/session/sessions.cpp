@@ -59,8 +59,8 @@ void Sessions::set_time(LogTime now) {
     const auto found = sessions_.find(due.session);
     const bool open = found != sessions_.end();
     if (open && found->second.expires_at >= now_) {
-      // The session was used after this deadline was set, so it expires later. Check the session
-      // again at its new deadline.
+      // This deadline is out of date: the session has been used since, and now expires later. Put
+      // the new deadline on the heap.
       due.at = found->second.expires_at;
       std::push_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
       continue;
@@ -93,7 +93,8 @@ void Sessions::close(const SessionId& id) {
   if (found == sessions_.end()) return;
   end(found);
   if (deadlines_.size() <= 2 * sessions_.size() + kDeadlinesSlack) return;
-  // Most deadlines belong to closed sessions now. Rebuild the heap without them.
+  // By now, most entries in the heap of deadlines belong to closed sessions. Rebuild the heap from
+  // the open sessions only.
   deadlines_.clear();
   for (const auto& [number, session] : sessions_) schedule_expiry(number, session);
 }

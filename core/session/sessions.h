@@ -65,12 +65,13 @@ class Sessions {
   // Returns the numbers of all open sessions, in ascending order.
   std::vector<uint64_t> numbers() const;
   bool contains(uint64_t id) const { return sessions_.contains(id); }
-  // Returns a hash of all sessions and their answers. This is fast, because every change updates
-  // the hash.
+  // Returns a hash of all sessions and their answers. The call computes nothing, because the stored
+  // hash is kept up to date at every change.
   uint64_t hash() const { return hash_sum_; }
 
-  // These functions save the sessions in a snapshot and load them again. Each session is one item
-  // of the snapshot. See the functions of the same names in core/state_machine.h.
+  // begin_snapshot() saves the sessions for a snapshot, each as a separate string of bytes. load()
+  // restores one session from such a string. See the functions of the same names in
+  // core/state_machine.h.
   std::unique_ptr<SnapshotSource> begin_snapshot();
   bool load(std::string_view item);
 
@@ -104,8 +105,9 @@ class Sessions {
   };
   using Capture = MapCapture<uint64_t, Session>;
   class Source;
-  // A reminder to check whether `session` has expired, once the log time has passed `at`. If the
-  // session has been used in the meantime, the reminder is moved to a later time.
+  // A reminder to check whether `session` has expired. It is due once a log entry has a timestamp
+  // later than `at`. If the session has been used in the meantime, the reminder is moved to a later
+  // time.
   struct Deadline {
     LogTime at;
     uint64_t session = 0;
@@ -133,9 +135,9 @@ class Sessions {
   // closed.
   std::vector<Deadline> deadlines_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all sessions
-  // Lets a snapshot read the sessions as they were when it began. Before you change a session, call
-  // capture_->keep(), which saves the old value for the snapshot. Null if no snapshot is being
-  // taken.
+  // The view of the sessions for the snapshot that is being taken, or null if there is none. The
+  // snapshot must see the sessions as they were at its start. So before you change a session, call
+  // capture_->keep() to save the old value.
   Capture* capture_ = nullptr;
 };
 

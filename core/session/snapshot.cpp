@@ -18,9 +18,10 @@ enum ItemKind : uint64_t { kStart = 1, kSession = 2, kKey = 3, kMachine = 4, kEn
 // SnapshotReader::fill() measures its work in bytes, so that it can stop before it has run for too
 // long. Even a tiny item takes some time, so each item counts as at least this many bytes.
 constexpr size_t kItemWorkBytesMin = 16;
-// The maximum size of a snapshot piece, unless the caller asks for larger pieces. A piece normally
+// A snapshot is a list of items, such as sessions, and is transferred in pieces. A piece normally
 // ends between two items. But a very long item, such as the whole state of a state machine, is cut
-// at this limit and continues in the next piece.
+// when the piece has this many bytes, and continues in the next piece. If the caller has asked for
+// a larger piece size, that size is used instead.
 constexpr size_t kCutBytes = 64 << 10;
 // Each item of a snapshot begins with its length, which takes at most this many bytes.
 constexpr size_t kNumberBytesMax = 10;
@@ -48,9 +49,9 @@ bool SnapshotReader::fill(size_t work_bytes) {
   return true;
 }
 
-// Adds the next item to bytes_, and returns its size. Returns 0 if this call has found no item, for
-// example because it has reached the end of the sessions, or because the state machine needs more
-// time.
+// Appends the next item of the snapshot, such as one session, to bytes_. Returns the item's size,
+// or 0 if this call has produced no item. That happens, for example, after the last session, or if
+// the state machine needs more calls to find its next item.
 size_t SnapshotReader::add_next_item() {
   item_.clear();
   ItemKind kind = kStart;

@@ -16,28 +16,28 @@
 
 namespace tally {
 
-// Reads the state as it was when this object was created. New entries may be applied while the
-// object exists, and do not change what it reads. There can be only one SnapshotReader for a state
-// at a time.
+// Turns a ReplicatedState into a snapshot, piece by piece. The snapshot shows the state as it was
+// when this object was created, even if more log entries are applied in the meantime. There can be
+// only one SnapshotReader for a state at a time.
 class SnapshotReader {
  public:
-  // The snapshot is divided into pieces. A piece is complete when it has at least `piece_bytes`
-  // bytes, or when the snapshot ends. `state` must outlive this object, and must not be replaced
+  // Begins a snapshot of `state`, which is then read piece by piece. Every piece except the last
+  // has at least `piece_bytes` bytes. `state` must outlive this object, and must not be replaced
   // while this object exists.
   SnapshotReader(ReplicatedState& state, size_t piece_bytes);
 
   // Adds about `work_bytes` bytes of the state to the next piece of the snapshot. Returns true when
   // the piece is ready for take_piece(). A piece is built in several calls so that the caller can
   // keep applying log entries in between.
-  // REQUIRES: take_piece() has not returned true yet, work_bytes > 0.
+  // REQUIRES: the last piece has not been taken yet, and work_bytes > 0.
   bool fill(size_t work_bytes);
   // Sets `piece` to the next piece. Returns true if this was the last piece.
   // REQUIRES: take_piece() has not returned true yet.
   bool take_piece(std::string& piece);
 
  private:
-  // The parts of a snapshot, in the order in which they are read. The variable stage_ says to which
-  // part the next item belongs. kDone: there are no more items.
+  // The parts of a snapshot, in the order in which they are read. stage_ is the part that is being
+  // read now, or kDone once everything has been read.
   enum class Stage : uint8_t { kStart, kSessions, kKeys, kMachine, kEnd, kDone };
 
   size_t add_next_item();
@@ -50,14 +50,14 @@ class SnapshotReader {
   std::unique_ptr<SnapshotSource> keys_;
   std::unique_ptr<SnapshotSource> machine_;
   std::string item_;  // the item that was read last; kept to reuse its memory
-  // The encoded items, from which take_piece() cuts the pieces. The first taken_bytes_ bytes have
-  // already been returned.
+  // A buffer of encoded snapshot data. take_piece() returns it one piece at a time, and has already
+  // returned the first taken_bytes_ bytes.
   std::string bytes_;
   size_t taken_bytes_ = 0;
 };
 
-// Builds a state from the pieces of a snapshot. The pieces may be damaged or forged: this class
-// checks them.
+// Rebuilds a ReplicatedState from the pieces of a snapshot. It validates the pieces, because they
+// may be damaged or forged.
 class SnapshotLoader {
  public:
   // The snapshot is loaded into a new state machine of the same kind as `machine`. `machine` itself
@@ -81,10 +81,11 @@ class SnapshotLoader {
   std::string add_item(std::string_view item);
 
   ReplicatedState state_;
-  // The first bytes of an item that is not complete yet. The other bytes are in the next piece.
+  // The bytes left over at the end of the last snapshot piece. They are the beginning of an item,
+  // such as a session, that continues in the next piece.
   std::string unread_;
-  // The kind of the item that was read last. With it, this class checks that the items come in the
-  // right order.
+  // What kind of item was read last from the snapshot, such as a session or an idempotency key.
+  // Used to check that the kinds come in the right order.
   uint64_t last_kind_ = 0;
   bool is_complete_ = false;
 };

@@ -51,9 +51,9 @@ struct Header {
   Endpoint to;
 };
 
-// Returns the checksum of a frame's header. The checksum field itself is in the middle of the
-// header and must be left out. So the eight bytes before the field serve as the seed, and the bytes
-// after it are hashed.
+// Returns the checksum of a frame's header. It must cover the whole header except the checksum
+// field itself, which is in the middle. So hash the bytes after that field, and pass the eight
+// bytes before it as the hash function's seed.
 uint64_t header_checksum(const char* header) {
   return XXH3_64bits_withSeed(header + kRestChecksumAt, kFrameHeaderBytes - kRestChecksumAt,
                               get_little_endian<uint64_t>(header));
@@ -156,7 +156,8 @@ bool read_entries(std::string_view block, size_t count, LogIndex prev_log_index,
   return block.empty();
 }
 
-// Appends the entries of `append` to `out` as records. Returns their size.
+// Encodes each log entry of the request as a record, and adds it to the end of `out`. Returns the
+// number of bytes added.
 size_t append_entries(const AppendRequest& append, std::string& out) {
   const size_t start = out.size();
   LogIndex index = append.prev_log_index;
@@ -216,8 +217,8 @@ FrameStatus decode_frame(std::string_view bytes, GroupId expected, Envelope& out
   Header header;
   const FrameStatus status = read_header(bytes, newest, header, error);
   if (status != FrameStatus::kOk) return status;
-  // The group is checked before the whole frame has arrived, because it makes no sense to wait for
-  // the rest of a frame that will be refused.
+  // Refuse a frame that is meant for another cluster or Raft group. The header is enough to see
+  // this, so do not wait for the rest of the frame to arrive.
   if (header.group != expected) {
     error = fmt::format(
         "a frame of cluster {:016x} group {:016x}, this is cluster {:016x} group "

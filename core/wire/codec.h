@@ -38,8 +38,8 @@ constexpr uint16_t common_version(uint16_t own, uint32_t other) {
 // that follows the header.
 inline constexpr size_t kFrameHeaderBytes = 72;
 inline constexpr size_t kFrameBodyBytesMax = kReplyBytesMax + 4096;
-// The largest size, in bytes, of the log entries or the snapshot piece that can follow the body of
-// a frame. A single log entry always fits.
+// After its header and its body, a frame can carry log entries or a piece of a snapshot. This is
+// the largest total size of that part, in bytes. A single log entry always fits.
 inline constexpr size_t kFrameEntriesBytesMax = size_t{8} << 20;
 inline constexpr size_t kFrameBytesMax =
     kFrameHeaderBytes + kFrameBodyBytesMax + kFrameEntriesBytesMax;
@@ -67,10 +67,10 @@ enum class FrameStatus : uint8_t {
   kOk,
   // The bytes can be the beginning of a valid frame. Call again with more bytes.
   kNeedMore,
-  // The bytes are not a frame, or they are damaged, or the body contains something that this
-  // version does not allow.
+  // The bytes are not a frame, or they are damaged, or the message in the frame is not valid in
+  // this version of the protocol.
   kCorrupt,
-  // The version of the frame is not one of those that decode_frame() accepts on this connection.
+  // The frame's format version is too old or too new for this connection.
   kWrongVersion,
   // The header is valid, but the frame is meant for another cluster or group.
   kWrongGroup,

@@ -38,7 +38,7 @@ std::string_view clipped(std::string_view text) { return text.substr(0, kFrameTe
 // protobuf 3.21 do not accept a string_view.
 void assign(std::string_view text, std::string* out) { out->assign(text); }
 
-// ---- From structs to protobuf. These functions fill a protobuf message that must be empty before.
+// ---- From structs to protobuf. Each function must be given an empty protobuf message to fill.
 
 const wire::VoteRequest& fill(const VoteRequest& from, wire::VoteRequest& to) {
   to.set_term(from.term.value());

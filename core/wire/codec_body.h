@@ -1,8 +1,8 @@
-// Encodes and decodes the body of a frame: the simple fields of a message, in the format of
-// protobuf. Only the codec (core/wire/codec.h) uses these functions.
+// Encodes and decodes the body of a message, in the format of protobuf. Only the codec
+// (core/wire/codec.h) uses these functions.
 //
-// The body does not contain the entries of an append or the data of a snapshot's piece. They follow
-// the body in the frame.
+// An encoded message is called a frame, and its body holds most of the message's fields. Log
+// entries and snapshot data are not part of the body, but follow it in the frame.
 #pragma once
 
 #include <cstddef>

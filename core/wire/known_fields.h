@@ -1,6 +1,6 @@
 // Finds fields in a protobuf message that this version of Tally does not know. protobuf itself
-// ignores such fields. Tally refuses the whole message, because a request or a command that lacks
-// one of its fields would mean something else.
+// ignores such fields. Tally refuses the whole message instead, because ignoring a field could
+// change the meaning of a request or a command.
 //
 // Only .cpp files in core/ include this file.
 #pragma once

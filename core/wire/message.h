@@ -34,8 +34,8 @@ struct VoteRequest {
 
 // The answer to a VoteRequest.
 struct VoteReply {
-  // If the vote is granted, this is the term of the request. Otherwise it is the current term of
-  // the voter, so that a candidate with an older term learns about it.
+  // If the vote is granted, this is the term of the request. Otherwise it is the voter's current
+  // term, so that a candidate with an older term learns that it is out of date.
   Term term;
   bool pre_vote = false;
   bool granted = false;
@@ -49,23 +49,26 @@ struct AppendRequest {
   Term prev_log_term;
   LogIndex commit_index;
   // The number of the leader's newest round of heartbeats. The follower copies it into its answer.
-  // When a quorum has returned the number, the leader knows that it still leads, and can answer the
-  // reads that were waiting for this round (thesis §6.4).
+  // Once a quorum has answered with this number, the leader knows that it still leads. It can then
+  // answer the reads that arrived before the round began (thesis §6.4).
   uint64_t round = 0;
   // When the leader sent this message, by the leader's clock. The follower copies this time into
   // its answer, so that the leader knows how recently it had contact with the follower.
   Time sent_at;
-  // How much longer the current leader or an earlier one may answer reads without asking a quorum
-  // (see RaftConfig::lease). If the receiver is elected, it must wait this long before it commits,
-  // so that those reads cannot miss a commit. 0: no leader uses a lease.
+  // The remaining time of the lease, during which a leader may answer reads without asking a quorum
+  // (see RaftConfig::lease). It covers the leases of earlier leaders, too. If the receiver is
+  // elected, it must wait this long before it commits. Otherwise, an old leader could answer reads
+  // with outdated values. 0: no leader uses a lease.
   Duration lease{};
-  // If the follower has reported a damaged log, this is the id of the repair, copied from
-  // AppendReply::repair. 0: the follower's log is complete.
+  // A follower with a damaged log asks the leader to repair it, by sending an id in
+  // AppendReply::repair. The leader repeats that id here. 0: the follower needs no repair.
   uint64_t repair = 0;
   // For a follower with a damaged log: the repair is complete once the follower has stored the
   // leader's log up to this index. The index covers everything that was committed when the follower
-  // reported the damage. 0: the leader is still checking that it leads, and cannot name the index
-  // yet.
+  // reported the damage.
+  //
+  // 0: the index is not known yet. An outdated leader could choose too low an index, so a quorum
+  // must first confirm that the sender still leads.
   LogIndex repair_index;
   std::vector<Entry> entries;
 };
@@ -92,12 +95,12 @@ struct AppendReply {
   Time sent_at;
   // True: the follower's disk is full, and it takes no entries at the moment.
   bool full = false;
-  // If the follower's log is damaged, this is the id of its repair. Otherwise 0. A follower under
-  // repair has lost entries that it may have acknowledged, so the leader must not rely on its
-  // answers to commit entries.
+  // Normally 0. While the follower's damaged log is being repaired, this is a number that
+  // identifies the repair. Such a follower has lost entries that it may have acknowledged, so the
+  // leader must not rely on its answers to commit entries.
   uint64_t repair = 0;
-  // Used only if the follower's log is damaged (`repair` is not 0). True: the follower has also
-  // forgotten its term and its vote.
+  // True if the follower has forgotten its term and its vote, in addition to having a damaged log.
+  // Used only if `repair` is not 0.
   bool votes_lost = false;
   // How much the follower is preferred as the leader. The leader hands leadership over to a
   // follower with a higher priority than its own (see RaftConfig::priority).
@@ -117,8 +120,9 @@ struct SnapshotRequest {
   SnapshotId id;
   // The number of the piece, from 0 to id.piece_count - 1.
   uint64_t piece = 0;
-  // These three fields have the same meaning as in AppendRequest. The follower returns `round` and
-  // `sent_at` in its answer.
+  // `round` numbers the leader's newest round of heartbeats, and `sent_at` is the time of sending.
+  // The follower copies both into its answer. `lease` is how much longer a leader may answer reads
+  // without asking a quorum. AppendRequest describes all three in detail.
   uint64_t round = 0;
   Time sent_at;
   Duration lease{};
@@ -130,7 +134,7 @@ struct SnapshotRequest {
 struct SnapshotReply {
   Term term;
   SnapshotId id;
-  // The number of the first piece that the follower does not have yet.
+  // The number of the first piece of the snapshot that the follower does not have yet.
   uint64_t next_piece = 0;
   uint64_t round = 0;
   Time sent_at;
@@ -142,7 +146,7 @@ struct TimeoutNow {
   Term term;
 };
 
-// The result of a request. If it is not kOk, it tells the client whether it may safely send the
+// The result of a request. The values other than kOk tell the client whether it is safe to send the
 // request again.
 enum class Outcome : uint8_t {
   kOk = 0,
@@ -152,12 +156,14 @@ enum class Outcome : uint8_t {
   // a command if it uses the same session and sequence number, because the nodes then execute the
   // command only once.
   kUnknown = 2,
-  // The request was refused for good, and this attempt has changed nothing. `reason` says why.
+  // The request was refused, and repeating it will not help. This attempt has changed nothing.
+  // `reason` says why it was refused.
   kRejected = 3,
 };
 
 // Why a request has failed. The comment on each reason names the Outcome that the client gets with
-// it. If a write was forwarded to the leader, the client may get kUnknown instead.
+// it. If a write was forwarded to the leader, the client may get kUnknown instead, because the
+// network may have duplicated the write, and the leader may have executed the other copy.
 //
 // Do not use the numbers 5 and 6, because they had other meanings in earlier versions.
 enum class Reason : uint8_t {
@@ -171,16 +177,19 @@ enum class Reason : uint8_t {
   // The node has waited for as long as NodeConfig::request_timeout allows, and has then given up.
   // Outcome: kNotApplied for reads, and kUnknown for writes.
   kTimedOut = 3,
-  // The leader has changed, or has lost its leadership. Outcome: kNotApplied for reads, and
-  // kUnknown for writes.
+  // The leader has changed, or has lost its leadership, while the request was waiting. A read then
+  // has the outcome kNotApplied. A write has the outcome kUnknown, because it may still be
+  // committed.
   kLeadershipLost = 4,
-  // The session does not exist or has expired. An earlier attempt of the same request may have been
-  // executed before the session expired. Outcome: kRejected.
+  // The session does not exist or has expired. Outcome: kRejected. This outcome covers only the
+  // present attempt: if the client has sent the same request before, it may have been executed
+  // then.
   kExpired = 7,
-  // No session can be opened, because there are too many already. Outcome: kRejected.
+  // No session can be opened, because there are too many already. This reason always comes with
+  // Outcome::kRejected.
   kSessionsFull = 8,
-  // The request repeats a sequence number whose answer the client has already confirmed. The nodes
-  // may have deleted that answer. Outcome: kRejected.
+  // The request repeats an old sequence number. The client has already told the nodes that it has
+  // received the answer for this number, so they may have deleted that answer. Outcome: kRejected.
   kStaleSequence = 9,
   // The request's sequence number is too high. If the oldest unanswered request of the session has
   // the number n, new requests must stay below n + kSessionWindow. Outcome: kRejected.
@@ -188,11 +197,11 @@ enum class Reason : uint8_t {
   // The command or the query is not valid. ClientResponse::error_msg says what is wrong. Outcome:
   // kRejected.
   kBadRequest = 11,
-  // Means that the node is shutting down, or that its disk has failed. At present, nodes never use
-  // this reason. Outcome: kNotApplied.
+  // The node is shutting down, or its disk has failed. The outcome of the request is kNotApplied.
+  // At present, nodes never send this reason.
   kStopping = 12,
-  // There is no disk space for new entries. As soon as there is, the group accepts commands again.
-  // Outcome: kNotApplied.
+  // There is no disk space for new log entries. The group accepts commands again as soon as space
+  // is free. Outcome: kNotApplied.
   kDiskFull = 13,
   // The leader is handing leadership over. The client should try again soon. Outcome: kNotApplied.
   kTransfer = 14,
@@ -201,8 +210,9 @@ enum class Reason : uint8_t {
   // The client has reused the sequence number or the idempotency key of an earlier command for a
   // different command. The new command was not executed and never will be. Outcome: kRejected.
   kOtherCommand = 16,
-  // A client has asked for the result of a command that the nodes had not executed. The nodes
-  // promise never to execute this command, even if it arrives later. Outcome: kRejected.
+  // A client has asked for the result of a command, and the command had not been executed. To keep
+  // this answer true, the nodes will never execute the command, even if it arrives later. Outcome:
+  // kRejected.
   kNeverApplied = 17,
   // The command has a new idempotency key, but the nodes have no room to store another key.
   // Outcome: kNotApplied.
@@ -218,27 +228,29 @@ inline constexpr Reason kReasonMax = Reason::kNoMajority;
 std::string_view to_string(Outcome outcome);
 std::string_view to_string(Reason reason);
 
-// Returns true if a refusal for this reason leaves open whether a forwarded write was executed. The
-// network can deliver a forwarded write twice, and the leader may execute one copy and refuse the
-// other.
+// Returns true if a write may have been executed even though the leader has refused it for
+// `reason`. When a follower forwards a write, the network can deliver it twice. The leader may then
+// execute one copy and refuse the other.
 constexpr bool refuses_one_copy(Reason reason) {
   return reason == Reason::kExpired || reason == Reason::kStaleSequence ||
          reason == Reason::kWindow || reason == Reason::kRecordsFull;
 }
 
-// The largest sizes, in bytes, of a command or query and of a reply. The state machine defines what
-// these bytes mean (core/state_machine.h).
+// Size limits in bytes. The first applies to commands and queries, and the second to replies. The
+// state machine defines the format of all three (core/state_machine.h).
 inline constexpr size_t kCommandBytesMax = 64 << 10;
 inline constexpr size_t kReplyBytesMax = 128 << 10;
 
-// Asks for a new session, in which every command is executed exactly once. The session is recorded
-// in the log. Its number is ClientResponse::index.
+// Asks for a new session, in which every command is executed exactly once. A log entry records the
+// new session. The index of this entry becomes the session's number, and is returned in
+// ClientResponse::index.
 struct OpenSessionRequest {
-  // The secret part of the session's id. Clients must draw it from the system's random source.
+  // The secret part of the session's id, which stops other clients from using the session. It must
+  // be hard to guess, so clients must take it from the operating system's random number generator.
   Bits128 secret;
-  // True if a node opens the session for its own use, for example for its Redis port. Some sessions
-  // are reserved for this purpose (see NodeLimits::session_count_max). In requests from ordinary
-  // clients, the receiving node resets this field to false.
+  // True if a node opens the session for its own use, for example to serve Redis clients. Some
+  // sessions are reserved for this purpose (see NodeLimits::session_count_max). Ordinary clients
+  // must not get them, so the receiving node resets this field to false in their requests.
   bool for_node = false;
 };
 
@@ -248,14 +260,14 @@ struct ExecuteRequest {
   // The number of this request within its session, counted from 1. Every attempt has the same
   // number.
   uint64_t sequence = 0;
-  // The client has received the answers to all sequence numbers below this number, so the nodes no
-  // longer need to store these answers.
+  // The client has received the answers to all requests whose sequence numbers are lower than this.
+  // So the nodes no longer need to store these answers.
   uint64_t first_outstanding = 0;
-  // The command for the state machine. It is needed only briefly, so create it with
-  // Bytes::passing().
+  // The command for the state machine. Create it with Bytes::passing(), which allocates memory for
+  // short-lived data.
   //
-  // Leave it empty to ask what became of the earlier request with the same sequence number. If that
-  // request was not executed, the nodes cancel it for good and answer with kNeverApplied.
+  // Leave it empty to ask whether the earlier request with the same sequence number was executed.
+  // If it was not, the nodes make sure that it never will be, and answer with kNeverApplied.
   Bytes command;
 };
 
@@ -274,11 +286,12 @@ struct ExecuteOnceRequest {
   // A hash of the idempotency key. The client chooses the key to identify its command, and might
   // use an order number, for example.
   Bits128 key;
-  // How long the nodes remember the key. Must be above 0, and at most kKeyLifetimeMax. This is
-  // measured in log time, which is the time that the leader writes into each log entry.
+  // How long the nodes remember the idempotency key. They measure this time by the timestamps that
+  // the leader writes into the log entries. Must be above 0, and at most kKeyLifetimeMax.
   Duration lifetime{};
-  // The command for the state machine, as in ExecuteRequest::command. An empty command executes
-  // nothing, and only asks for the result of an earlier request with the same key.
+  // The command for the state machine, as in ExecuteRequest::command. If it is empty, nothing is
+  // executed: the client only asks for the result of an earlier request with the same idempotency
+  // key.
   Bytes command;
   // The client's IP address, so that the nodes can limit the number of idempotency keys per
   // address. The client cannot choose this value: the first node that receives the request
@@ -289,8 +302,9 @@ struct ExecuteOnceRequest {
 // A token identifies a log entry by its term and index. With tokens, a client can avoid reading an
 // older state than it has already seen.
 //
-// Every successful answer names the last entry that it includes. If the client sends this token
-// with its next query, the next answer includes that entry too, whichever node gives it.
+// Every successful answer carries the token of the last entry that it takes into account. If the
+// client sends this token with its next query, the answer is at least as up to date, whichever node
+// gives it.
 struct Token {
   Term term;
   LogIndex index;
@@ -305,11 +319,12 @@ struct Token {
 // ClientResponse::age then says how old it may be.
 struct QueryRequest {
   std::string query;
-  // Asks for an answer that includes at least this log entry. The client takes the entry's term and
-  // index from an earlier answer. A node that has applied the entry answers at once, even if newer
-  // entries exist. Index 0: no such entry is given.
+  // Asks for an answer from a state in which this log entry has been applied. The client takes the
+  // entry's term and index from an earlier answer. A node that has applied the entry answers at
+  // once, even if newer entries exist. If the index is 0, this field is ignored.
   Token at_least = {};
-  // True: the client accepts an old answer if the node cannot confirm that its state is up to date.
+  // True: if the node cannot confirm that it has the newest data, it may answer anyway, with data
+  // that may be out of date.
   bool stale = false;
 };
 
@@ -322,9 +337,9 @@ struct QueryRequest {
 // end, sends it to its own node. After the answer, the program must wait until the node has applied
 // the log up to the read index.
 struct ReadIndexRequest {
-  // The follower's current term. With it, the follower promises that it has not voted in any later
-  // term. It sends 0 if it cannot promise this, because its log is damaged or its term is not on
-  // disk yet.
+  // The follower's current term. By sending it, the follower promises that it has not voted in any
+  // later term, which helps the leader to confirm that it still leads. The follower sends 0 if it
+  // cannot promise this, because its log is damaged or its term is not on disk yet.
   Term term = {};
 };
 
@@ -340,10 +355,10 @@ struct ClientRequest {
   // A number that the sender chooses for this attempt. The answer contains the same number.
   uint64_t request_id = 0;
   // Says what a follower does with this request:
-  // - True: it forwards a command to the leader. For a read, it checks with the leader that its
-  //   state is up to date, and then answers itself.
-  // - False: it refuses the request and names the leader. It may still answer a query that accepts
-  //   old data (see QueryRequest).
+  // - True: The follower forwards a command to the leader. It answers a read from its own state,
+  //   after the leader has confirmed that this state is up to date.
+  // - False: The follower refuses the request, and tells the client who the leader is. It may still
+  //   answer a query that accepts old data (see QueryRequest).
   bool forward = true;
   // True: another node has forwarded this request. It must not be forwarded a second time.
   bool forwarded = false;
@@ -352,8 +367,8 @@ struct ClientRequest {
       operation;
 };
 
-// Returns true if the request only reads. Such a request never changes the state machine, even if
-// its outcome is kUnknown.
+// Returns true if the request only reads. Even if such a request gets no answer, the client can be
+// sure that it has not changed the state machine.
 inline bool is_read(const ClientRequest& request) {
   return std::holds_alternative<QueryRequest>(request.operation) ||
          std::holds_alternative<ReadIndexRequest>(request.operation);
@@ -368,7 +383,8 @@ inline const Bytes* command_in(const ClientRequest& request) {
   return once == nullptr ? nullptr : &once->command;
 }
 
-// The value of ClientResponse::age if the node does not know how old the answer may be.
+// The value of ClientResponse::age if the node cannot tell how far out of date its answer to a read
+// may be.
 inline constexpr Duration kAgeUnknown = Duration::max();
 
 // The answer to a ClientRequest.
@@ -377,19 +393,20 @@ struct ClientResponse {
   Outcome outcome = Outcome::kOk;
   Reason reason = Reason::kNone;
   // For a write: the index of the log entry that contains the command. For a read: the index of the
-  // last entry that the answer includes. 0: the request was refused before it reached the log.
+  // last entry that the node had applied when it answered. 0: the request was refused before it
+  // reached the log.
   LogIndex index = {};
   // The term of the log entry at `index`, or 0 if the node has already removed this entry from its
-  // log. A client can send `term` and `index` with a later query, so that it never sees an older
-  // state (see Token).
+  // log. A client can send `term` and `index` with a later query, to demand an answer that is at
+  // least as up to date as this one (see Token).
   Term term = {};
-  // Only for reads: how old the answer may be. For example, an age of 2 seconds means that the
-  // answer may lack the writes of the last 2 seconds.
+  // Only for reads: this answer is out of date by at most this long. For example, an age of 2
+  // seconds means that the answer may lack the writes of the last 2 seconds.
   //
   // The age is 0 for a linearizable read, and kAgeUnknown if the node does not know it.
   Duration age = {};
-  // Only for linearizable reads: true if the leader had a lease, and did not ask a quorum whether
-  // it still leads (see RaftConfig::lease).
+  // Only for linearizable reads: true if the leader skipped asking a quorum whether it still leads.
+  // It may do so during a lease, a short time after each commit (see RaftConfig::lease).
   bool by_lease = false;
   // What the state machine has answered.
   std::string reply = {};

@@ -50,7 +50,8 @@ enum class RecordType : uint8_t {
   kWhole = 39,
 };
 
-// The content of a record that was read or will be written.
+// The decoded fields of a record. A record is the format in which a log entry or other data is
+// stored on disk or sent to other nodes.
 struct RecordView {
   RecordType type = RecordType::kNoop;
   uint64_t index = 0;

@@ -26,7 +26,7 @@ class Locks : public tally::SmallStateMachine {
     return Command(command).is_valid ? "" : "write 'take LOCK OWNER MS' or 'free LOCK OWNER'";
   }
 
-  // A lock's lease expires according to `now`, which is the time in the log entry. The computer's
+  // Use `now`, the timestamp of the log entry, to decide whether a lock has expired. The computer's
   // clock must not be used, because all nodes must come to the same result.
   bool apply(tally::LogTime now, std::string_view text, std::string& reply) override {
     const Command command(text);

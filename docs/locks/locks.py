@@ -64,8 +64,8 @@ def draw_query(random):
     return ("door", "gate")[random % 2]
 
 
-# ---- From here on, the code is the same for every state machine: it passes the functions above to
-# ---- the library. tally.h explains the structures.
+# ---- From here on, the code is the same for every state machine. It passes the functions above
+# ---- to Tally's C library. The classes below mirror C structs, which tally.h explains.
 
 class Machine(ctypes.Structure):
     _fields_ = [
@@ -159,8 +159,8 @@ def main():
         Workload,
         command=lambda random, command: answer(command, draw_command(random)),
         query=lambda random, query: answer(query, draw_query(random)))
-    # Join the script's name and the subcommand into the first argument. The library prints this
-    # argument as the program's name, for example when it shows the command that repeats a run.
+    # Tally's library prints the first argument as the program's name, for example in usage hints.
+    # Join the script's name and the subcommand, so that it prints "locks.py simulate".
     words = [" ".join(sys.argv[:2])] + sys.argv[2:]
     arguments = (c_char_p * (len(words) + 1))(*[word.encode("utf-8") for word in words], None)
     structures = [ctypes.byref(machine)]

@@ -110,17 +110,17 @@ int record_request_of(const HttpRequest& http, std::string& text) {
       return 400;
     }
   }
-  // A write must have an ID or a selector. Otherwise, a client that forgot them by mistake would
-  // change all records of the table.
+  // A write must say which records it changes, with an ID or with the parameter "selector".
+  // Otherwise, a client that forgot to say so would change all records of the table.
   if (!reads && id.empty() && !options.contains("selector")) {
     text =
         "say which records to change, with an ID or with ?selector=... An empty selector selects "
         "all records of the table";
     return 400;
   }
-  // The table, the ID and the parameters are pasted into a command such as "put hosts web-1@12".
-  // They must not contain spaces, braces or '@', because these characters separate the parts of the
-  // command.
+  // The table, the ID and the parameters are joined into a command. For example, the table "hosts",
+  // the ID "web-1" and the version 12 give "put hosts web-1@12". Spaces, braces and '@' separate
+  // the parts of a command, so the parts themselves must not contain them.
   const std::string& selector = options["selector"];
   for (const std::string& word :
        {table, id, options["version"], options["limit"], options["next"]}) {
@@ -167,7 +167,8 @@ void RecordsServer::on_request(uint64_t client, const HttpRequest& http) {
   const int code = record_request_of(http, text);
   if (code != 200) return refuse(client, code, text);
   if (http.method == "GET") {
-    // A query without braces has no selector, so it asks for a single record by its ID.
+    // A query selects several records with a condition in braces. Without braces, it asks for a
+    // single record by its ID.
     const bool is_single = text.find('{') == std::string::npos;
     queries_.push_back({.request_id = client | (is_single ? kSingleRecord : 0),
                         .operation = QueryRequest{.query = std::move(text)}});
@@ -193,8 +194,8 @@ void RecordsServer::submit(Time now) {
   queries_.clear();
 }
 
-// Only stores the answer, because the node calls this function in the middle of a step. reply()
-// processes the answer later.
+// Stores the node's answer for reply(), which processes it later. The node is still in the middle
+// of its own work when it calls this function, so nothing more is done here.
 void RecordsServer::on_response(Endpoint to, ClientResponse&& response) {
   responses_.emplace_back(to, std::move(response));
 }
@@ -227,8 +228,8 @@ void RecordsServer::answer_query(const ClientResponse& response) {
     }
     return http_.answer(client, 200, kJson, record_reply_json(response.reply, response.index));
   }
-  // The query asked for a certain version of the records, and they have changed since. Report this
-  // as a conflict (409). This is the only reason for a rejection here, because the syntax was
+  // A rejected query means that the records have changed since the version that it asked for.
+  // Report this as a conflict (409). A syntax error cannot be the cause, because the syntax was
   // checked earlier.
   if (response.outcome == Outcome::kRejected) return refuse(client, 409, response.error_msg);
   refuse(client, 503,

@@ -1,11 +1,11 @@
 // RecordsServer: serves labelled records (core/records/records.h) as JSON over HTTP. It runs inside
 // each node, and listens on its own port. docs/records.md describes the requests.
 //
-// Writes: The server sends each command through one of its own sessions, so the cluster executes it
-// only once, even if the node has to send it several times.
+// Writes: The server sends each command through a session with the cluster. A session detects
+// repeated commands, so a command is executed only once, even if it is sent several times.
 //
-// Reads: The node answers them from its own memory, after the leader has confirmed that the state
-// is up to date. If the leader cannot confirm this, the client gets an error at once.
+// Reads: The node answers them from memory, once the leader has confirmed that the node's state is
+// up to date. If the leader cannot confirm this, the client gets an error at once.
 #pragma once
 
 #include <cstddef>
@@ -25,17 +25,19 @@
 
 namespace tally {
 
-// Translates an HTTP request into a command or a query for labelled records. Returns 200 on
-// success. Otherwise, returns the HTTP status code of the error, and `text` says what is wrong.
+// Translates an HTTP request into a command or a query for the Records state machine. On success,
+// returns 200 and stores the result in `text`. Otherwise, returns the HTTP status code of the
+// error, and `text` says what is wrong.
 int record_request_of(const HttpRequest& http, std::string& text);
 
 class RecordsServer final : public FrontEnd {
  public:
-  // This server sends its requests to the node from this endpoint and higher ones. The node must
-  // pass all answers for these endpoints to on_response().
+  // The lowest of the sender ids (endpoints) that this server uses in its requests to the node.
+  // Each of its sessions uses a higher one. The node must pass all answers for these ids to
+  // on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{3} << 62};
 
-  // Passes a request to the node in which the server runs.
+  // The callback with which this server passes a request to the Raft node in the same process.
   using Ask = std::function<void(Envelope&& envelope)>;
 
   // `loop` must outlive the server.

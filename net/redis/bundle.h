@@ -1,9 +1,9 @@
 // RedisBundle: several commands of one Redis client, combined into one command for the Raft log.
 //
 // The state machine executes a bundle atomically (core/counter/operations.h): no command of another
-// client runs in between, and each command sees the effects of the commands before it. Bundles make
-// pipelines fast, because many commands need only one log entry. A transaction (MULTI ... EXEC) is
-// always part of one bundle.
+// client runs in between, and each command sees the effects of the commands before it. Bundles save
+// time when a client sends many commands at once, because these need only one log entry. A
+// transaction (MULTI ... EXEC) is never split between bundles.
 #pragma once
 
 #include <cstddef>
@@ -22,30 +22,31 @@ class RedisBundle {
   // ---- Adding commands.
   // REQUIRES: all counter names are valid (see counter_name_error()).
 
-  // Adds an increment. The client's reply is the new value of the counter.
+  // Adds an increment. The reply to the client is the new value of the counter.
   void add_increment(const Increment& increment);
   // Adds the command GET. The client's reply is the value of the counter `name`.
   void add_get(std::string_view name);
   // Adds the command MGET. The client's reply is an array with the values of the counters `names`.
   void add_mget(std::span<const std::string_view> names);
-  // Adds the command EXISTS. The client's reply is the number of counters in `names` that are not
-  // 0.
+  // Adds the command EXISTS. The client's reply says how many of the counters `names` exist. A
+  // counter with the value 0 is treated as not existing.
   void add_exists(std::span<const std::string_view> names);
-  // Adds a command whose reply is known without the state machine, such as PING or a command with
-  // an invalid argument. `reply` is the encoded reply, and can be an error. Use this only in a
-  // transaction: elsewhere, such commands are answered at once.
+  // Adds a command whose reply does not depend on any counter, such as PING or a command with an
+  // invalid argument. `reply` is that reply in the Redis format, and can be an error. Use this only
+  // for commands in a transaction. Elsewhere, such commands are answered at once.
   void add_known_reply(std::string_view reply);
-  // Adds all commands of `transaction`. The client's reply is the one that Redis gives to EXEC: an
-  // array with the replies of these commands.
+  // Adds all commands of `transaction` to this bundle. The client will get a single reply for them,
+  // as for EXEC in Redis: an array with the reply to each command.
   void add_transaction(const RedisBundle& transaction);
 
   bool empty() const { return replies_.empty(); }
-  // The number of commands in the bundle. A transaction with n commands counts as n + 1, because
-  // EXEC is a command, too.
+  // The number of commands that were added. A transaction with n commands counts as n + 1: its EXEC
+  // is counted, but its MULTI is not.
   size_t size() const { return replies_.size(); }
-  // Returns how much of the server's limit on unfinished increments these commands use up. Each
-  // command has a weight of 1. A transaction or a read of several counters weighs 1 more for every
-  // 16 operations in it (see kOperationsPerWeight).
+  // The server limits how many increments may be in progress at once. Returns how many increments
+  // this bundle counts as for that limit. Each command counts as one. A transaction or a read of
+  // several counters counts as one more for every 16 operations in it, so an MGET of 32 counters
+  // counts as three (see kOperationsPerWeight).
   size_t weight() const { return weight_; }
   // The number of increments in the bundle, including those in transactions.
   size_t increment_count() const { return increment_count_; }
@@ -58,15 +59,15 @@ class RedisBundle {
   }
   // The encoded commands, which the state machine executes.
   const std::string& command() const { return command_; }
-  // Deletes the encoded commands to save memory. Call this function after the commands were sent to
-  // the node. The bundle can still create the replies afterwards.
+  // Deletes the encoded commands to save memory. Call this function once they have been submitted
+  // for execution. put_replies() still works afterwards.
   void drop_command();
   void clear();
 
   // ---- Replying
 
-  // Appends the Redis replies for all commands to `out`. They are built from `answers`, which is
-  // the state machine's reply to command(). Returns how many of the replies are errors.
+  // Appends a Redis reply to `out` for each command in this bundle. `answers` is what the state
+  // machine returned when it executed the bundle. Returns how many of the replies are errors.
   size_t put_replies(std::string_view answers, bool resp3, std::string& out) const;
   // Appends an error reply for each command to `out`: `write_error` for increments and
   // transactions, and `read_error` for reads. Returns the number of replies.
@@ -79,7 +80,8 @@ class RedisBundle {
     Kind kind;
     // The meaning depends on `kind`:
     // - kMget, kExists: the number of counters that the command reads.
-    // - kKnown: the size of the reply in `known_replies_`, in bytes.
+    // - kKnown: the size of the reply in bytes. Such a reply is known in advance, as for PING, and
+    //   is stored in `known_replies_`.
     // - kTransaction: the number of commands in the transaction. They are the next elements of
     //   `replies_`.
     uint32_t count = 1;

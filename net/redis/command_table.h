@@ -97,8 +97,8 @@ const RedisCommand* find_redis_command(std::string_view name);
 // the user what to do instead. Returns an empty string for all other names.
 std::string_view redis_advice(std::string_view name);
 
-// Returns the error reply for a command that was not executed. `reason` is the reason why the state
-// machine or the cluster has rejected the command.
+// Returns the error reply for a command that was not executed. `reason` says why the state machine
+// or the cluster has rejected the command.
 std::string_view not_executed_text(Reason reason);
 
 // Returns true if `text` equals `lowercase`, ignoring upper and lower case in `text`.

@@ -42,8 +42,8 @@ RedisServer::Step RedisServer::execute(Connection& connection, const Arguments& 
       return start_tally(connection, *command, arguments);
     }
   }
-  // A client must get its replies in the order of its commands. So the commands that are handled
-  // below must wait until every earlier command of this client was answered.
+  // A client must get its replies in the order of its commands. So this command must wait until all
+  // earlier commands of the client have been answered.
   if (connection.is_busy()) return Step::kWait;
   const bool reads =
       fits && command->kind == RedisCommandKind::kRead && connection.transaction == nullptr;
@@ -118,10 +118,13 @@ Permission RedisServer::permission_of(const Connection& connection) {
   return identity == nullptr ? permission : std::min(permission, identity->permission);
 }
 
-// Returns the error for a client that lacks the permission for `command`: NOPERM if the client has
-// logged in, and NOAUTH if it has not. Returns an empty string if the client is using a command
-// that needs no login, such as AUTH.
-// REQUIRES: the client has not logged in, or lacks the permission for `command`.
+// Returns the error with which to refuse `command`:
+// - NOPERM if the client has logged in.
+// - NOAUTH if it has not logged in.
+// - An empty string (no error) if it has not logged in, but the command needs no login, such as
+//   AUTH.
+//
+// REQUIRES: if the client has logged in, the caller has found that it may not run `command`.
 std::string RedisServer::permission_error(const Connection& connection,
                                           const RedisCommand& command) {
   if (connection.user != nullptr) {

@@ -22,13 +22,15 @@ constexpr std::string_view kUnknown =
 // Consecutive commands of a client are combined into one log entry, until the entry has this many
 // bytes. Larger entries would hardly be faster, and would delay other clients.
 constexpr size_t kBundleBytes = size_t{16} << 10;
-// A transaction may have at most this many commands, and at most this many counter operations. With
-// this limit, all its replies fit into one answer of the state machine.
+// A transaction may have at most this many commands. The same limit applies to its total of
+// increments and reads, because one command such as MGET can read many counters. This ensures that
+// all its replies fit into one answer of the state machine.
 constexpr size_t kTransactionSizeMax = 4096;
 constexpr size_t kTransactionBytesMax = kCommandBytesMax - kBundleBytes;
-// Reads that directly follow a client's increments go into the same log entry, up to this many
-// reads per increment. Further reads wait until the entry is applied, because it is cheaper to
-// answer many reads from this node's memory.
+// Reads that directly follow a client's increments must see these increments, so they are executed
+// as part of the same log entry. An entry takes at most this many reads per increment. Further
+// reads wait until the entry is applied, and are then answered from this node's memory, which is
+// cheaper for many reads.
 constexpr size_t kReadsPerIncrement = 8;
 
 // Adds PING or ECHO to a transaction. Many client libraries send PING from time to time to check
@@ -106,9 +108,10 @@ std::string RedisServer::refusal(std::string_view name) const {
   return fmt::format("MOVED {} {}", key_slot(name), address);
 }
 
-// Chooses a session from the pool for the next increments of this connection, and stores it in
-// connection.member. The session makes sure that each increment is applied only once, even if it is
-// sent again. Returns an empty string on success, and otherwise an error message for the client.
+// Chooses a session for the next increments of this connection. The session makes sure that each
+// increment is applied only once, even if it is sent again. Sessions are members of a pool, and
+// connection.member receives the number of the chosen one. Returns an empty string on success, and
+// otherwise an error message for the client.
 std::string RedisServer::choose_member(Connection& connection, std::string_view name) {
   std::string error = refusal(name);
   if (!error.empty()) return error;
@@ -125,7 +128,7 @@ std::string RedisServer::choose_member(Connection& connection, std::string_view 
 // ---- Bundles: commands that share one log entry
 
 // Returns true if `command` is a read that can go into the same log entry as the client's preceding
-// increments. The read must name its counters, which rules out DBSIZE.
+// increments. Only reads with counter names as arguments can do so: GET can, but DBSIZE cannot.
 bool RedisServer::may_join_bundle(const Connection& connection, const RedisCommand& command) const {
   const RedisBundle& bundle = connection.bundle;
   const size_t names = parsed_.arguments.size() - 1;
@@ -148,8 +151,8 @@ RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand
   if (connection.bundle_sent || !connection.slots.empty()) return Step::kWait;
   RedisBundle& bundle = connection.bundle;
   // If the cluster has almost the maximum number of counters, it may refuse an increment that
-  // creates a new counter. Send such an increment alone, because all other commands in its log
-  // entry would be refused with it.
+  // creates a new counter. Give such an increment a log entry of its own. Any commands that shared
+  // the entry would be refused with it.
   const bool alone = is_near_counter_limit(bundle) && counters().value(arguments[1]) == 0;
   if (bundle.empty()) {
     const std::string error = choose_member(connection, arguments[1]);
@@ -179,9 +182,9 @@ void RedisServer::on_bundle_done(Connection& connection, const Client::Done& don
   connection.bundle_sent = false;
   if (connection.fd >= 0) {
     mark_dirty(connection);
-    // Treat kRefused like a success. It means that the request's only increment would have
-    // overflowed. The state machine's reply has the usual format then, and put_replies() turns it
-    // into an error for the client.
+    // kRefused means that the request consisted of a single increment, which would have overflowed
+    // the counter. The state machine still sends a reply in the usual format, so this case takes
+    // the same path as a success. put_replies() turns that reply into an error for the client.
     if (done.outcome == Outcome::kOk || done.reason == Reason::kRefused) {
       counts_.errors += bundle.put_replies(done.reply, connection.resp3, connection.out);
     } else {
@@ -223,9 +226,9 @@ RedisServer::Step RedisServer::queue(Connection& connection, const RedisCommand&
     error = fmt::format("ERR '{}' cannot be part of a transaction", command.name);
   }
   if (error.empty()) {
-    // A command with an invalid argument, such as "INCRBY a x", is still queued, as in Redis. The
-    // client gets the error in the reply to EXEC, and the other commands of the transaction are
-    // executed.
+    // As in Redis, a command with an invalid argument, such as "INCRBY a x", is still added to the
+    // transaction. When the client sends EXEC, it gets an error for this command, and the other
+    // commands are executed.
     const std::string failure = add(command, arguments, bundle);
     if (!failure.empty()) {
       std::string reply;
@@ -266,8 +269,9 @@ void RedisServer::execute_transaction(Connection& connection) {
                 "EXECABORT NOT_APPLIED Transaction discarded because of previous errors.");
   }
   if (transaction->bundle.command().empty()) {
-    // The transaction has no commands, or only commands such as PING and commands with wrong
-    // arguments. So the state machine has nothing to execute, and the replies are known already.
+    // The state machine has nothing to execute, so reply at once. Either the transaction is empty,
+    // or the reply to each of its commands is already known, as for PING or for a command with
+    // wrong arguments.
     put_array(connection.out, transaction->bundle.size());
     counts_.errors += transaction->bundle.put_replies({}, connection.resp3, connection.out);
     return;
@@ -275,8 +279,9 @@ void RedisServer::execute_transaction(Connection& connection) {
   const std::string error = choose_member(connection, {});
   if (!error.empty()) return fail(connection, error);
   connection.bundle.add_transaction(transaction->bundle);
-  // If the cluster has almost the maximum number of counters, it may refuse this transaction. Add
-  // no further commands to the request then, because they would be refused with it.
+  // The transaction and the commands after it normally go to the cluster together, as one request.
+  // But if the cluster has almost the maximum number of counters, it may refuse the transaction,
+  // and with it the whole request. In that case, let later commands go into a new request.
   connection.bundle_closed = is_near_counter_limit(connection.bundle);
 }
 

@@ -32,20 +32,21 @@ constexpr size_t kReadBytes = size_t{64} << 10;
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
 // Raft's heartbeats.
 constexpr size_t kReadBytesOfAll = size_t{1} << 20;
-// In each iteration of the event loop, the server may always read this many bytes from a client.
-// With very many clients, an equal share of kReadBytesOfAll would be too small.
+// The minimum for one client's share of kReadBytesOfAll, the bytes that the server reads per
+// iteration of the event loop. Without a minimum, the shares would become too small when there are
+// very many clients.
 constexpr size_t kReadBytesMin = size_t{4} << 10;
 // The server stops reading from a client when this many bytes of its commands are waiting to be
 // executed (back-pressure). If the first waiting command alone is larger than this, the server
 // still reads it to its end.
 constexpr size_t kHeldInputBytesMax = size_t{80} << 10;
-// Limits how long one iteration of the event loop spends on commands that had to wait, for example
-// for earlier replies. When the time is up, the remaining clients are left for the next iteration,
-// so that Raft's heartbeats are not delayed.
+// The time limit for executing queued commands in one iteration of the event loop. A command is
+// queued if it must wait, for example for earlier replies. When the time is up, the remaining
+// clients are left for the next iteration, so that Raft's heartbeats are not delayed.
 constexpr Duration kTurnMax = std::chrono::milliseconds(10);
 
-// The endpoint from which the Redis server sends its ReadIndexRequests to the node. Increments are
-// sent from the following endpoints: session N uses kReadsEndpoint + 1 + N.
+// The sender address that the Redis server puts on its ReadIndexRequests to the node. Increments
+// use one address per session: session N sends from kReadsEndpoint + 1 + N.
 constexpr Endpoint kReadsEndpoint = RedisServer::kFirstEndpoint;
 
 }  // namespace
@@ -146,9 +147,10 @@ void RedisServer::on_connection_ready(Connection& connection, uint32_t events) {
 
 // Returns how many more bytes the server may read from the connection now.
 size_t RedisServer::input_room(const Connection& connection) {
-  // Always read the first command in the buffer to its end. Otherwise, a command larger than
-  // kHeldInputBytesMax could never be executed. The parser limits the size of a command, so the
-  // buffer cannot grow forever.
+  // Keep reading while the first command in the buffer is incomplete, even if the buffer exceeds
+  // its usual limit, kHeldInputBytesMax. Otherwise, a command larger than this limit could never be
+  // executed. The buffer cannot grow forever, because the parser rejects commands that are too
+  // large.
   if (connection.in.size() < connection.need) return kReadBytes;
   return kHeldInputBytesMax - std::min(kHeldInputBytesMax, connection.in.size());
 }
@@ -186,9 +188,9 @@ void RedisServer::receive(Connection& connection) {
     return maybe_end(connection);
   }
   slots_.touch(connection.slot);
-  // Discard the data, because this connection is about to be closed. It had to be read anyway:
-  // closing a socket with unread data makes TCP reset the connection, and the client could then
-  // lose its last replies.
+  // Discard the data, because this connection is about to be closed. Reading the data was still
+  // necessary: closing a socket with unread data makes TCP reset the connection, and the client
+  // could then lose its last replies.
   if (connection.closing) return;
   if (config_.credentials != nullptr && !config_.allows_plain && !stream.has_tls()) {
     fail(connection,
@@ -259,9 +261,9 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes, Al
   }
 }
 
-// Pauses the connection's reads until this node has confirmed with the leader that it is up to
-// date. `bytes` is the total size of the commands received so far. The confirmation covers only
-// these commands, because a later read may have to see newer writes.
+// Makes the client's read commands, such as GET, wait until the leader has confirmed that this node
+// is up to date. The confirmation covers only the commands received so far, whose total size is
+// `bytes`. A later read needs a new confirmation, because it may have to see newer writes.
 void RedisServer::wait_for_index(Connection& connection, size_t bytes) {
   connection.reads = true;
   connection.read_bytes = bytes;
@@ -282,7 +284,7 @@ void RedisServer::watch_right(Connection& connection) {
   loop_.rewatch(connection.fd, events, connection);
 }
 
-// ---- Requests to the node: increments and read indexes ----
+// ---- Asking the node to execute increments, and how much of the log a read must wait for ----
 
 void RedisServer::handle_timeouts() {
   pool_.wake(now_);
@@ -336,8 +338,8 @@ size_t RedisServer::reply(Time now) {
         answer_by_ = kNever;
         read_index_ = response.index;
       } else if (response.reason == Reason::kNoMajority) {
-        // There has been no leader for longer than an election takes, so there will probably be
-        // none soon. Send the clients an error at once, and do not let them wait.
+        // There has been no leader for longer than an election takes, so a new one is unlikely to
+        // be elected soon. Send the clients an error at once, and do not let them wait.
         answer_by_ = kNever;
         serve_readers(asking_, /*failed=*/true);
       } else {
@@ -356,8 +358,9 @@ size_t RedisServer::reply(Time now) {
   return flush();
 }
 
-// Schedules a new ReadIndexRequest for the time `at` or later. The reads that were waiting for the
-// last request now wait for the new one.
+// Schedules a new ReadIndexRequest, which asks how much of the log must be applied before reads may
+// be answered. It is sent at the time `at` or later. The reads that were waiting for the last
+// request now wait for the new one.
 // REQUIRES: the last request has failed, or is considered lost.
 void RedisServer::ask_again(Time at) {
   answer_by_ = kNever;
@@ -367,8 +370,8 @@ void RedisServer::ask_again(Time at) {
 }
 
 // Returns true if the Redis server has already used too much time in this iteration of the event
-// loop. The remaining clients must then wait for the next iteration. Otherwise, Raft's heartbeats
-// could be delayed.
+// loop. The remaining clients must then wait for the next iteration, so that they do not delay
+// Raft's heartbeats.
 bool RedisServer::turn_is_long() const { return monotonic_now() - turn_began_ > kTurnMax; }
 
 // Executes the waiting commands of the connections in `resuming_`. If this takes too long, leaves
@@ -444,8 +447,8 @@ void RedisServer::on_done(const Client::Done& done) {
   }
 }
 
-// If the connection still has commands to execute, or must be closed, adds it to `resuming_`, the
-// list of connections that reply() processes.
+// Queues the connection in `resuming_` if it still has commands to execute, or must be closed.
+// resume_some() does this work later.
 void RedisServer::resume(Connection& connection) {
   const bool has_more = !connection.in.empty() || connection.ended || connection.fd < 0;
   if (!has_more || connection.resumes) return;

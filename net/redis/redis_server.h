@@ -63,13 +63,13 @@ struct RedisConfig {
   // The file with the users and the hashes of their passwords (net/redis/users.h). If empty, every
   // client may use all commands without a password.
   std::string users_file;
-  // This node's TLS certificate, which must outlive the server. If it is set, clients must use TLS.
-  // They must also present a certificate, unless there is a `users_file`. If it is null, TLS is not
-  // supported.
+  // This node's TLS certificate, or null to switch TLS off. The object must outlive the server.
+  // With a certificate, clients must use TLS. Each client must then also present its own
+  // certificate, unless there is a `users_file` with passwords.
   TlsCredentials* credentials = nullptr;
   bool allows_plain = false;  // if `credentials` is set: also accept connections without TLS
-  // Limits how many sessions the clients of one IP address can open with TALLY.OPEN. The object
-  // must outlive the server. If null, there is no limit.
+  // Limits how many sessions the clients of one IP address can open with TALLY.OPEN. If null, there
+  // is no limit. Otherwise, `*sessions` must outlive the server.
   HeldSessions* sessions = nullptr;
   // The node's configured limits. For example, the server refuses new increments with the error
   // TRYAGAIN while limits.waiting_count_max increments are in progress.
@@ -121,8 +121,9 @@ struct RedisCounts {
 
 class RedisServer final : public FrontEnd {
  public:
-  // The Redis server sends its requests to the node from this endpoint and higher ones. The node
-  // must pass all answers for these endpoints to on_response().
+  // Every request to the node has a sender address, called an endpoint. All endpoints from this
+  // number upwards belong to the Redis server. The node must pass all answers for them to
+  // on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{1} << 63};
 
   // `loop` and `owner` must outlive the server.
@@ -142,11 +143,12 @@ class RedisServer final : public FrontEnd {
 
   Time deadline() const override;
   void submit(Time now) override;
-  // Must be called for each answer to a request from submit(). Stores the answer until reply()
-  // processes it.
+  // Must be called whenever the node answers a request that submit() has given to it. Stores the
+  // answer, which reply() later passes on to the Redis client.
   void on_response(Endpoint to, ClientResponse&& response);
-  // Turns the answers of the node into replies, and sends them to the clients. Also executes
-  // commands that had to wait, for example for the answers to earlier commands.
+  // Converts the results that the Raft node has delivered into Redis replies, and sends these to
+  // the clients. Also executes commands that had to wait, for example until earlier commands had
+  // finished.
   size_t reply(Time now) override;
 
   // Changes the limits. The new timeout applies to operations that start after this call.
@@ -155,17 +157,18 @@ class RedisServer final : public FrontEnd {
   const RedisCounts& counts() const { return counts_; }
 
  private:
-  // A TALLY command, such as TALLY.INCRBY, that has been started but not answered. Replies must be
-  // sent in order, so a finished command stays here until all earlier ones have finished, too.
+  // A TALLY command, such as TALLY.INCRBY, from its start until the client gets its reply. Replies
+  // must be sent in order, so a finished command stays here until all earlier ones have finished,
+  // too.
   struct Slot {
     RedisVerb verb;
     Bits128 secret = {};  // only for TALLY.OPEN: the secret part of the new session's id
-    // Only for TALLY.OPEN: the IP address whose session limit applies to the new session (see
-    // net/tcp/held_sessions.h). Empty if no limit applies.
+    // Only for TALLY.OPEN: the client's IP address. Each address may hold only a limited number of
+    // sessions (see net/tcp/held_sessions.h). Empty if this client has no such limit.
     std::optional<Origin> origin = {};
-    // A hash of the counter name in a TALLY.OUTCOME command with SESSION. It is 0 for all other
-    // commands. If the original increment has a different hash, the client has named the wrong
-    // counter, and gets the error REUSED.
+    // Only for a TALLY.OUTCOME command that asks about an earlier increment by session and sequence
+    // number: a hash of the counter name in the command. Otherwise 0. If the increment was for a
+    // different counter, the hashes differ, and the client gets the error REUSED.
     uint32_t name_hash = 0;
     // The outcome of the command, or empty if it is not finished.
     std::optional<Client::Done> done = {};
@@ -200,34 +203,39 @@ class RedisServer final : public FrontEnd {
     bool reads = false;        // waiting for a read index; in the list `readers_` or `asking_`
     bool bundle_sent = false;  // `bundle` was sent to the node and is not answered yet
     bool bundle_closed = false;  // no further command may be added to `bundle`
-    // True if the client has sent WATCH, which Tally does not support. The next EXEC then fails,
-    // because the client may not have read the error for WATCH yet, and may believe that its
-    // transaction is protected. Failing MULTI instead would let the commands run outside a
-    // transaction. EXEC, DISCARD and UNWATCH reset the flag.
+    // True if the client has sent WATCH, which Tally does not support. EXEC, DISCARD and UNWATCH
+    // reset the flag.
+    //
+    // While it is set, EXEC fails, because the client may have sent its transaction before reading
+    // the error for WATCH, and may believe that WATCH protects it. MULTI must still succeed.
+    // Otherwise, the commands after it would run at once, outside any transaction.
     bool relies_on_watch = false;
-    // The index of the session (net/redis/session_pool.h) that is executing this connection's
-    // commands. Valid only while is_busy() is true.
+    // The session in which this connection's commands were sent to the node, as an index into the
+    // pool of sessions (net/redis/session_pool.h). Valid only while is_busy() is true.
     uint32_t member = 0;
     // The number of the command in `slots[0]`. Commands are numbered consecutively, and each answer
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
     uint32_t first_slot = 0;
     size_t need = 0;  // `in` is incomplete until it has this many bytes; don't parse it before
-    // While the connection waits for a read index: the size of `in` when the wait began. The read
-    // index is valid only for the reads in these bytes. A read that arrived later could miss recent
-    // increments, so it needs a new read index.
+    // How many bytes the input buffer `in` held when the connection asked Raft to confirm that this
+    // node is up to date (a read index). The confirmation covers only the reads in these bytes. A
+    // later read needs a new one, or it could miss recent increments.
     size_t read_bytes = 0;
     Time read_by;           // reads that have no read index by this time get an error
     Time moved_at;          // while `blocked` is true: when the client last read or sent data
     size_t held_bytes = 0;  // the part of RedisServer::held_bytes_ that belongs to this connection
-    // The commands that are waiting for an answer from the node. Ordinary commands such as INCR are
-    // in `bundle`, and share one log entry. Commands such as TALLY.INCRBY are in `slots`, and are
-    // sent one by one. Only one of the two is in use at a time.
+    // The commands that are waiting for an answer from the node:
+    // - `bundle` holds ordinary commands such as INCR, which share one log entry.
+    // - `slots` holds commands such as TALLY.INCRBY, which are sent one by one.
+    //
+    // At any time, `bundle` or `slots` is empty.
     RedisBundle bundle;
     std::vector<Slot> slots;                   // in the order of the commands
     std::unique_ptr<Transaction> transaction;  // null: the client is not between MULTI and EXEC
     std::string in;                            // received commands that are not executed yet
-    // Replies that are not sent yet. The oldest are in `unread`, in blocks of about
-    // kReplyBlockBytes. The newest are in `out`.
+    // Replies that are not sent yet. New replies are appended to `out`. If the client reads too
+    // slowly and `out` reaches kReplyBlockBytes, its content moves to the end of `unread` as one
+    // block.
     std::vector<std::string> unread;
     std::string out;
     size_t unread_bytes = 0;  // the total size of all blocks in `unread`
@@ -243,17 +251,19 @@ class RedisServer final : public FrontEnd {
     kDone,  // the command was answered, or its execution has started
     kWait,  // nothing was done: the command must wait, and be tried again later
   };
-  // Tells execute_all() which reads it may answer: those in the first `read_bytes` bytes of the
-  // input. These reads arrived before this node last checked with the leader that it is up to date.
-  // Later reads must wait for the next check, or they could miss recent increments.
+  // Tells execute_all() which of a client's read commands it may answer. A read must wait until
+  // this node has checked with the leader that it is up to date, or it could miss recent
+  // increments. A check counts only for commands that arrived before it. These are the first
+  // `read_bytes` bytes of the client's input.
   struct Allowance {
     size_t read_bytes = 0;
     bool failed = false;  // no read index was received in time: reply with errors
   };
   using Arguments = std::vector<std::string_view>;
 
-  // Once a connection has this many bytes of new replies in `out`, the server executes no more of
-  // its commands until flush() has run.
+  // Once a connection's output buffer `out` holds this many bytes of replies, the server stops
+  // executing the connection's commands. It continues only after flush() has tried to send the
+  // replies.
   static constexpr size_t kReplyBlockBytes = size_t{64} << 10;
 
   void on_connection_ready(Connection& connection, uint32_t events);
@@ -347,11 +357,12 @@ class RedisServer final : public FrontEnd {
   Time now_;
   SessionPool pool_;
   // The number of commands that are waiting for an answer from the node. It is limited by
-  // waiting_count_max. A large command, such as a read of many counters, adds more than 1 (see
-  // RedisBundle::weight()).
+  // waiting_count_max. A large command, such as a read of many counters, counts as several commands
+  // (see RedisBundle::weight()).
   size_t under_way_ = 0;
   ClientSlots slots_;  // shares the allowed connections among IP addresses
-  // Answers that the node gave in its current step. reply() processes them.
+  // Answers from the node that are waiting to be handled. They arrive while the node is running, so
+  // they are only stored here until the next call of reply().
   std::vector<std::pair<Endpoint, ClientResponse>> responses_;
 
   // All open connections. The other data structures refer to a connection by its index in this
@@ -366,12 +377,13 @@ class RedisServer final : public FrontEnd {
   std::vector<uint32_t> scratch_;   // temporary list; kept here to reuse its memory
   Time turn_began_;                 // when the last reply() began to execute waiting commands
 
-  // The connections whose reads are waiting for the next ReadIndexRequest to be sent to the leader.
-  // Only one such request is in flight at a time, so new reads collect here until the current one
-  // is done.
+  // The connections whose reads must wait for the next ReadIndexRequest, with which this node asks
+  // the leader how much of the log is committed. Only one such request is in flight at a time.
+  // Meanwhile, connections with new reads collect here.
   std::vector<uint32_t> readers_;
-  // The connections whose reads are waiting for the last ReadIndexRequest. That request asks the
-  // leader how much of the log this node must apply before it may answer the reads.
+  // The connections whose reads depend on the ReadIndexRequest that was sent most recently. That
+  // request asks the leader how much of the log this node must apply before it may answer the
+  // reads.
   std::vector<uint32_t> asking_;
   // If the leader has not answered the last ReadIndexRequest by this time, the request is
   // considered lost, and the server sends another one. kNever: no answer is expected.

@@ -83,8 +83,8 @@ void RedisServer::flush_one(Connection& connection) {
   connection.blocked = connection.has_replies();
   watch_right(connection);
   settle_memory(connection);
-  // The client's commands may have been paused because too many replies were unsent. Now that some
-  // replies may have been sent, try these commands again.
+  // The server pauses a client's commands while too many of its replies are unsent. There may be
+  // fewer of them now, so try to continue with the commands.
   const bool waits = connection.reads || connection.is_busy();
   const bool has_command = !connection.in.empty() && connection.in.size() >= connection.need;
   if (!waits && has_command) resume(connection);
@@ -186,7 +186,8 @@ void RedisServer::close(Connection& connection) {
   mark_dirty(connection);  // so that the next flush() destroys the object if nothing refers to it
 }
 
-// Destroys the Connection object if its socket is closed and nothing refers to the object any more.
+// Destroys `connection` if its socket is closed, all its commands have finished, and it is no
+// longer in any of the server's work queues.
 void RedisServer::free_if_drained(Connection& connection) {
   const bool spoken_of =
       connection.is_busy() || connection.reads || connection.resumes || connection.dirty;

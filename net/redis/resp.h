@@ -30,7 +30,8 @@ struct RespLimits {
 // The result of parse_command(). To avoid memory allocations, use the same object for many calls.
 struct RespCommand {
   // The command's name, followed by its arguments. The strings point into the parsed bytes or into
-  // `unquoted`. Empty if the client has sent an empty line or an empty array, which get no reply.
+  // `unquoted`. The vector is empty if the client has sent an empty line or an empty array. The
+  // server does not reply to such input.
   std::vector<std::string_view> arguments;
   size_t consumed = 0;   // after kOk: the length of the command in bytes
   size_t need = 0;       // after kNeedMore: do not parse again before this many bytes have arrived

@@ -9,8 +9,8 @@ namespace tally {
 namespace {
 
 constexpr uint64_t kOperationsPerSession = kSessionWindow - 1;
-// choose() prefers sessions with at most this many operations in flight. Such a session is at most
-// half full, so several more increments still fit into it.
+// choose() prefers sessions with at most this many operations in flight. This is half of what a
+// session allows, so such a session has room for several more.
 constexpr uint64_t kRoomyCount = kOperationsPerSession / 2;
 
 // If a request has no answer after this time, the session sends it again. This is necessary because
@@ -42,8 +42,8 @@ bool SessionPool::is_roomy(uint32_t member) const {
 std::optional<uint32_t> SessionPool::choose() {
   if (current_ < members_.size() && is_roomy(current_)) return current_;
   const auto count = static_cast<uint32_t>(members_.size());
-  // Prefer the first sessions in the pool. Under low load, the others then stay unused and can
-  // expire.
+  // Prefer the first sessions in the pool. Under low load, the others then stay unused and expire.
+  // This makes room for other clients, because the cluster limits the number of sessions.
   for (uint32_t i = 0; i < count; ++i) {
     if (is_roomy(i)) return current_ = i;
   }

@@ -36,11 +36,11 @@ class SessionPool {
  public:
   explicit SessionPool(const SessionPoolConfig& config);
 
-  // Chooses the session in which a client's next increments will be sent, and returns its index in
-  // the pool. A session sends its increments in the order in which they were started. Returns
-  // nullopt if all sessions are full and the pool may not open another one.
+  // Chooses a session for a client's next increments, and returns its index in the pool. Increments
+  // that share a session are sent in the order in which they were started. Returns nullopt if no
+  // session has room for another operation, and the pool may not open a new session.
   std::optional<uint32_t> choose();
-  // Returns true if the session `member` can start another operation.
+  // Returns true if the session with the index `member` can start another operation.
   bool has_room(uint32_t member) const { return members_[member].client->has_room(); }
   // Starts an operation in the session `member`. When the operation has ended, dones() contains its
   // result with the same `operation_id`.
@@ -51,8 +51,8 @@ class SessionPool {
   void wake(Time now);
   Time due() const { return due_; }
 
-  // Calls take(member, ClientRequest&&) for every request that must be sent, in the order in which
-  // the requests of each session were created.
+  // Calls take(member, ClientRequest&&) for every request that must be sent. `member` is the index
+  // of the request's session. Within each session, the oldest request comes first.
   template <class Take>
   void take_sends(Take take) {
     for (const uint32_t member : touched_) {
@@ -67,8 +67,8 @@ class SessionPool {
   // The results of operations that have ended. The caller must clear this list after processing it.
   std::vector<Client::Done>& dones() { return dones_; }
 
-  // Changes the timeout of operations, and how many may be in flight. Lowering `operations_max`
-  // closes no sessions, even if the pool then has more than it needs.
+  // Changes the timeout of operations, and how many may be in flight. A lower `operations_max`
+  // needs fewer sessions, but this function does not close the surplus ones.
   void set_limits(Duration operation_timeout, size_t operations_max);
 
   // The number of unfinished operations.
@@ -82,8 +82,8 @@ class SessionPool {
   };
   bool is_roomy(uint32_t member) const;
   size_t member_count_max() const;
-  // Collects new requests, results and timeouts from the Client object of `member`. Must be called
-  // after every call of that object.
+  // Collects new requests, results and timeouts from members_[member].client. Call this each time
+  // after calling a method of that client.
   void after(uint32_t member);
 
   SessionPoolConfig config_;

@@ -125,9 +125,10 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     return std::string(kNotAnInteger);
   }
   if (increments) {
-    // Ask the cluster to store a hash of the counter's name with the answer. TALLY.OUTCOME can then
-    // detect a client that asks about this increment but names the wrong counter. An increment with
-    // ONCE needs no hash, because its stored key already contains the name (see counter_key()).
+    // If the increment uses a session, ask the cluster to remember a hash of the counter's name
+    // along with the result. TALLY.OUTCOME can then detect a client that asks about this increment
+    // but names the wrong counter. An increment with an idempotency key needs no hash, because
+    // counter_key() adds the name to the key.
     increment.wants_name_hash = session.has_value();
     execute.command = increment_command(increment);
   } else if (increment.lower || increment.upper) {
@@ -148,9 +149,9 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     execute.identity = keyed;
     return {};
   }
-  // FIRST is the lowest sequence number for which the client still needs an answer. The cluster
-  // deletes the stored answers below it. TALLY.INCRBY requires FIRST, so that answers do not pile
-  // up. For TALLY.OUTCOME, FIRST defaults to 1, which deletes nothing.
+  // The argument FIRST is the lowest sequence number for which the client still needs an answer.
+  // The cluster deletes its stored answers for lower numbers. TALLY.INCRBY requires FIRST, so that
+  // answers do not pile up. For TALLY.OUTCOME, FIRST defaults to 1, which deletes nothing.
   if (!increments && !first) first = 1;
   if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
   if (*first < 1 || *sequence < *first) {
@@ -321,7 +322,8 @@ void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
   const Client::Done& done = *slot.done;
   const bool applied = done.outcome == Outcome::kOk;
   const bool refused = done.reason == Reason::kRefused;
-  // True if the client has identified the increment with ONCE, and not with SESSION and SEQ.
+  // True if the client has identified the increment by an idempotency key (the option ONCE), and
+  // not by the options SESSION and SEQ.
   const bool by_key = slot.name_hash == 0;
   if (done.reason == Reason::kExpired) {
     return fail(connection, by_key ? kKeyExpired : kSessionExpired);
@@ -339,7 +341,7 @@ void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
     return fail(connection, kOtherCounter);
   }
   put_array(connection.out, 3);
-  // The cluster forgets idempotency keys (ONCE) after a while, so an unknown key may belong to an
+  // The cluster forgets idempotency keys after a while, so an unknown key may belong to an
   // increment that was applied long ago. For such a key, answer "not_found" and not
   // "never_applied".
   put_bulk(connection.out, applied   ? "applied"

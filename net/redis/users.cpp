@@ -82,8 +82,9 @@ std::string apply(std::string_view word, RedisUser& user) {
     return "a password is not written here as it is, but as # and its SHA-256, which "
            "\"printf %s PASSWORD | sha256sum\" prints";
   }
-  // Accept these words, because Redis writes them into its own ACL files. Tally ignores them: every
-  // user may use all counters, and Tally has no publish/subscribe channels.
+  // Accept the access rules listed below, because Redis writes them into its own ACL files. They
+  // have no effect in Tally: every user may use all counters, and there are no publish/subscribe
+  // channels.
   for (const std::string_view same : {"~*", "allkeys", "&*", "allchannels", "resetchannels",
                                       "sanitize-payload", "skip-sanitize-payload"}) {
     if (word == same) return {};

@@ -47,8 +47,8 @@ class RedisUsers {
   // disabled. The running time does not reveal anything about the stored passwords. The returned
   // pointer is valid until the next successful load().
   const RedisUser* authenticate(std::string_view name, std::string_view password) const;
-  // Returns the user "default", as which clients act until they log in. Returns null if clients
-  // must log in first, because this user needs a password, is disabled, or does not exist.
+  // Returns the user named "default". A client acts as this user until it logs in. Returns null if
+  // this user needs a password, is disabled, or does not exist. Clients must then log in first.
   const RedisUser* user_without_password() const;
   // Returns the user in this list who has the same name, passwords and permissions as `user`, or
   // null if there is none. After the users file is reloaded, the server calls this to find out

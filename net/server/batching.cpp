@@ -10,15 +10,17 @@ namespace {
 // batch. Most waits end much earlier. A limit of half a millisecond proved too short on busy
 // processors.
 constexpr Duration kGatherMax = std::chrono::milliseconds(2);
-// After a commit, the leader waits briefly for the next requests of the clients that it has just
-// answered. With more client connections than this, the wait would take too long, so the leader
-// skips it.
+// The largest number of client connections that the leader waits for. After answering clients, it
+// waits briefly for their next requests, in order to write them to disk together. If it has
+// answered on more connections than this, the wait would take too long, so the leader skips it.
 constexpr size_t kAnsweredMax = 24;
-// After a commit, the leader waits briefly for the clients' next requests. If too few requests
-// arrive this many times in a row, the leader skips most of these waits (see kSkippedMax).
+// After a commit, the leader waits briefly for more requests, to write them to disk together. A
+// wait is useless if fewer requests arrive than were just committed. After this many useless waits
+// in a row, the leader waits only occasionally (see kSkippedMax).
 constexpr uint64_t kMissedMax = 8;
-// After a commit, the leader normally waits briefly for more requests. While these waits keep being
-// useless, it waits only once in this many commits, to find out whether waiting helps again.
+// After a commit, the leader normally waits briefly for more requests. If that has repeatedly been
+// useless, the leader skips the waits, except for one in every kSkippedMax. That one shows whether
+// waiting helps again.
 constexpr uint64_t kSkippedMax = 64;
 
 }  // namespace
@@ -40,8 +42,8 @@ void Batching::on_turn(const Turn& turn) {
   }
   deaf_until_ = Time::min();
   const Time batch_began = std::exchange(batch_began_, kNever);
-  // If the batch had only one command, there is probably just one active client. Do not wait to
-  // collect a larger batch then, because this would only delay that client's next request.
+  // If the batch that has just been committed had only one command, there is probably just one
+  // active client. Waiting to collect a larger batch would only delay that client's next request.
   if (batch_began == kNever || applied_count < 2) return;
   if (turn.answered_count == 0 || turn.answered_count > kAnsweredMax || !take_chance()) return;
   wanted_ = applied_count;

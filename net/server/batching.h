@@ -36,9 +36,9 @@ class Batching {
     Time began;
     Time ended;
     bool heard;  // the server has read from clients in this iteration
-    // Roughly how many clients were answered in this iteration, and so may soon send another
-    // request. Each connection with something to send adds one, and so does each answer to a
-    // forwarded request.
+    // Roughly how many clients were answered in this iteration of the event loop, and so may soon
+    // send another request. It is the number of connections that had something to send, plus the
+    // number of answers to requests that other nodes had forwarded.
     size_t answered_count;
     bool leads;              // this node is the leader, and is not handing over leadership
     LogIndex last;           // the index of the last log entry
@@ -48,26 +48,29 @@ class Batching {
   // Must be called at the end of every iteration of the event loop.
   void on_turn(const Turn& turn);
 
-  // Returns the time until which the server should stop reading from clients. Requests pile up
-  // during this pause, and then form a larger batch. Time::min() means that there is no pause.
+  // The server should sometimes pause reading from clients, so that requests pile up and form a
+  // larger batch. Returns the time at which the pause ends, or Time::min() if there is no pause.
   Time deaf_until() const { return deaf_until_; }
 
   // Returns true while the server should hold back write requests. More requests will probably
   // arrive soon, and all of them can then be written to disk together.
   bool keeps() const { return wanted_ > 0; }
-  // Returns true when the server should stop holding back requests, and pass them to Raft. `kept`
-  // is the number of requests that it is holding back.
+  // Returns true if the server should stop collecting requests for a batch and pass them to Raft:
+  // either it has enough of them, or the time is up. `kept` is the number of requests collected so
+  // far.
   bool is_over(Time now, uint64_t kept) const { return kept >= wanted_ || now >= keeps_until_; }
   // If the server is holding back requests, it must pass them to Raft at this time at the latest.
   // kNever if it is not holding back any requests.
   Time keeps_until() const { return keeps_until_; }
-  // Must be called when the server stops holding back requests and passes them to Raft. `kept` is
-  // the number of these requests.
+  // Must be called when the server stops collecting requests for a batch, and passes them to Raft.
+  // `kept` is the number of requests that it has collected.
   void release(uint64_t kept);
 
  private:
-  // Returns true if the leader should wait for more requests after this commit. This is normally
-  // the case. But after many useless waits in a row, the result is true only for every 64th commit.
+  // Called after a commit. Returns true if the leader should wait briefly for more requests, so
+  // that it can write them together. This is normally the case. But if many waits in a row have
+  // brought too few requests, only every 64th call returns true, to test whether waiting helps
+  // again.
   bool take_chance();
 
   Time deaf_until_ = Time::min();
@@ -77,8 +80,9 @@ class Batching {
   uint64_t wanted_ = 0;         // the number of requests to wait for; 0: do not wait
   Time keeps_until_ = kNever;
   uint64_t missed_count_ = 0;  // consecutive waits in which fewer than wanted_ requests arrived
-  // The number of commits in a row after which the leader did not wait for more requests, because
-  // earlier waits were useless. When it reaches 64, the leader tries waiting again.
+  // After a commit, the leader normally waits for more requests. It skips these waits if they have
+  // been useless many times in a row. This variable counts the skipped waits. When it reaches 64,
+  // the leader tries waiting again.
   uint64_t skipped_count_ = 0;
 };
 

@@ -266,8 +266,8 @@ std::string parse_number(const std::string& text, const ServerOption& option, ui
   return fmt::format("'{}' is not a whole number from {} to {}", text, option.least, option.most);
 }
 
-// Adds an optional field to the protobuf message type `message`, which describes the format of the
-// configuration file. Returns the field, so that the caller can change it.
+// Adds an optional field to `message`, which is part of the protobuf schema of the configuration
+// file. Returns the field, so that the caller can change it.
 FieldDescriptorProto& add_field(std::string_view name, FieldDescriptorProto::Type type,
                                 DescriptorProto& message) {
   FieldDescriptorProto& field = *message.add_field();
@@ -306,7 +306,7 @@ google::protobuf::FileDescriptorProto config_format() {
   return file;
 }
 
-// Returns an empty message in the format of the configuration file.
+// Returns an empty protobuf message into which the configuration file can be parsed.
 std::unique_ptr<ProtoMessage> make_config() {
   static google::protobuf::DescriptorPool pool;
   static google::protobuf::DynamicMessageFactory factory(&pool);

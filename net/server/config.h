@@ -28,11 +28,12 @@ struct ServerOptions : NodeLimits {
   std::string data_directory;
   std::string cluster = "tally";
   std::string group = "counter";
-  // The Raft groups that this process hosts, such as "counter=counters,metadata=records" (see
-  // parse_groups()). If empty, the process hosts a single group with the name in `group`.
+  // The Raft groups that this process hosts, as NAME=KIND pairs with commas between them (see
+  // parse_groups()). For example, "metadata=records" is a group named "metadata" that stores
+  // records. If empty, the process hosts a single group with the name in `group`.
   std::string groups;
-  // The groups that serve Redis clients and HTTP clients. These names matter only if the option
-  // `groups` is set. Otherwise, the process has only one group.
+  // The names of the Raft groups that serve Redis clients and HTTP clients. They matter only if the
+  // option `groups` is set, because otherwise the process has only one group.
   std::string redis_group = "counter";
   std::string http_group = "metadata";
   std::vector<PeerAddress> members;  // all nodes of the group, including this one
@@ -61,10 +62,10 @@ struct ServerOptions : NodeLimits {
   // running group.
   bool join = false;
   uint64_t connection_count_max = 20'000;  // maximum number of clients on each port
-  // The maximum number of clients with the same IP address, on each port. 0: no limit.
+  // How many clients from one IP address may be connected to each port. 0: no limit.
   //
-  // Even without a limit, one address cannot keep other clients out. When a port is full, the
-  // address with the most connections loses one of them to the new client.
+  // Even with 0, one address cannot keep other clients out. If a new client finds all of a port's
+  // connections in use, the node closes one from the address that has the most.
   uint64_t address_connection_count_max = 0;
   std::string commit;                    // the git commit from which the program was built
   uint16_t wire_version = kWireVersion;  // newest message format that this node uses
@@ -74,13 +75,14 @@ struct ServerOptions : NodeLimits {
   // A node with a higher priority takes over leadership from a node with a lower priority, as soon
   // as its log has caught up with the log of the leader.
   uint64_t priority = 1;
-  // If this is not 0, the leader answers reads without asking its followers for a short time after
-  // each commit. Reads are then faster, but may return old values if a node's clock is wrong. See
+  // Lets the leader answer reads without asking its followers. Each committed entry allows this
+  // until half of this duration has passed since the entry was appended. Reads are then faster, but
+  // may return old values if a node's clock is wrong. 0: the leader always asks. See
   // RaftConfig::lease.
   Duration lease = Duration(0);
-  // The maximum number of sessions that clients from one IP address can open at this node. The
-  // default is low enough that one address cannot use up all sessions of a cluster with seven
-  // nodes.
+  // The maximum number of sessions that clients from one IP address can open at this node. With the
+  // default, even an address that uses seven nodes gets only 84,000 of the cluster's 100,000
+  // sessions.
   uint64_t address_session_count_max = 12'000;
   uint64_t segment_bytes = uint64_t{64} << 20;  // the size of each log file
 };
@@ -118,17 +120,17 @@ std::string option_text(const ServerOption& option, const ServerOptions& options
 // is not valid, returns an error message.
 std::string set_option(const ServerOption& option, const std::string& text, ServerOptions& options);
 
-// Maps the name of each option in the configuration file to its position there, such as
-// "FILE:LINE:COLUMN". Error messages contain this position. The map does not contain options that
-// were set with flags or have their default values.
+// Says where each option stands in the configuration file, for use in error messages. Maps the
+// option's name to a text of the form "FILE:LINE:COLUMN". Options that were set with flags, or not
+// set at all, are not in the map.
 using OptionPlaces = std::map<std::string, std::string, std::less<>>;
 
 // Reads the configuration file at `path`, and stores its values in `options`. Also adds the
 // positions of these values in the file to `places`. Returns an empty string on success, and
 // otherwise an error message such as "FILE:LINE:COLUMN: heartbeat_ms: what is wrong".
 std::string load_config(const std::string& path, ServerOptions& options, OptionPlaces& places);
-// Like load_config(), but gets the content of the configuration file as `text`. `path` is used only
-// in `places` and in error messages.
+// Like load_config(), but parses `text` instead of reading a file. `path` only supplies the file
+// name for error messages and for the positions that are stored in `places`.
 std::string parse_config(const std::string& text, const std::string& path, ServerOptions& options,
                          OptionPlaces& places);
 
@@ -149,7 +151,8 @@ ServerOptions reloaded(const ServerOptions& options, const ServerOptions& fresh)
 std::string parse_members(const std::string& text, std::vector<PeerAddress>& members);
 // One of the groups that a process hosts.
 struct GroupOption {
-  // What the group stores. kOwn is the state machine that the program has passed to serve().
+  // Which state machine the group runs: the one that the program has passed to serve() (kOwn), or
+  // the built-in one for counters or for records.
   enum class Kind : uint8_t { kOwn, kCounters, kRecords };
 
   std::string name;

@@ -23,26 +23,27 @@ namespace {
 // How often a node tells its peers how far its log has grown. If the node later loses the end of
 // its log, it finds this out from its peers at its next start.
 constexpr Duration kTellProgress = std::chrono::seconds(1);
-// At least this often, the node saves the lengths of its own log and of its peers' logs in the file
-// NODE. If a log is later shorter than its saved length, it has lost entries.
+// At least this often, the node saves in the file named NODE how many batches it and each of its
+// peers have written to their logs. If a log later shows a lower number, it has lost entries.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// This long after a peer has started or stopped, the node saves in the file NODE how long each
-// node's log is. Backups are often made while a node is stopped, and up-to-date lengths help to
-// detect a node that starts from an old backup. The delay gives a restarted peer time to report its
-// length.
+// When a peer starts or stops, the node waits this long, and then saves the length of every node's
+// log in the file NODE. The wait gives a restarted peer time to report its length.
+//
+// The saved lengths help to detect a node that starts from an old backup. They are saved at these
+// moments because backups are often made while a node is stopped.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
-// If another process still uses the data directory, a starting node waits this long for it to end.
+// How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
-// The leader may delay new entries by up to this time for followers that it does not need for a
-// quorum. Such a follower then gets many entries at once, and syncs its disk less often. The delay
-// is short because it also delays a commit when another follower fails.
+// If the leader does not need a follower for a quorum, it may wait this long before it sends new
+// entries to it. The follower then gets many entries at once, and syncs its disk less often. The
+// wait must be short: if another follower fails, commits suddenly depend on the delayed one.
 constexpr Duration kDeferral = std::chrono::milliseconds(5);
-// The maximum number of connections to the HTTP port for records. At this limit, their requests and
-// answers need at most about 200 MB.
+// The maximum number of connections to the HTTP port on which clients read and write records. This
+// many connections need at most about 200 MB for requests and answers.
 constexpr uint64_t kHttpConnectionsMax = 1000;
-// With several groups, the size of a log file is --segment-bytes divided by the number of groups,
-// but the division stops at this minimum. Smaller files save space, because even an empty log file
-// takes up its full size on disk.
+// With several groups, the size of a log file is --segment-bytes divided by the number of groups.
+// This saves space, because even an empty log file takes up its full size on disk. A result below
+// this minimum is raised to the minimum, or to --segment-bytes if that is smaller.
 constexpr uint64_t kDividedSegmentBytesMin = uint64_t{1} << 20;
 
 const char* role_text(const Raft& raft) {
@@ -123,16 +124,16 @@ std::string lock_directory(PosixDisk& disk, const std::string& path) {
 
 // Returns true if the request contains a command with more than one counter operation.
 //
-// Only the node's own Redis server may send such commands. Their replies are long, and every node
-// stores a reply until the sender confirms it. A client that never confirmed its replies could fill
-// the memory of all nodes.
+// Only the node's own Redis server may send such commands, because their replies are long. Every
+// node stores each reply until the sender confirms that it has arrived. So an outside client could
+// fill the memory of all nodes by never confirming.
 bool has_several_operations(const ClientRequest& request) {
   const Bytes* command = command_in(request);
   if (command == nullptr) return false;
   std::string_view rest = command->view();
   Increment first;
-  // If the first operation is invalid, return false. The command then reaches the node, which
-  // refuses it with a precise error message.
+  // Treat a command whose first operation is invalid as a single operation. The caller then passes
+  // it on to the node, which refuses it with a precise error message.
   if (rest.empty() || !read_operation(rest, first).empty()) return false;
   return !rest.empty();  // read_operation() has removed the first operation
 }
@@ -175,8 +176,8 @@ bool HostedGroup::has_records() const {
   return dynamic_cast<const Records*>(machine_.get()) != nullptr;
 }
 
-// Stops the worker threads of the disk first, because they access memory of the node and of its
-// storage.
+// Stops the disk's worker threads before the node and its storage are destroyed, because the
+// threads access the memory of both.
 HostedGroup::~HostedGroup() {
   if (disk_ != nullptr) {
     disk_->set_client(nullptr);
@@ -187,10 +188,10 @@ HostedGroup::~HostedGroup() {
 // ---- Starting and stopping ----
 
 void HostedGroup::undo_first_start() {
-  // If this was the node's first start, delete the file NODE, so that the operator can try again
-  // with other options. But keep the file in two cases:
-  // - A peer may already know the directory id in the file. With a new id, this node would be
-  //   refused as if its disk had been wiped.
+  // The start has failed. If it was the node's first start, delete the file NODE, so that the
+  // operator can try again with other options. But keep the file in two cases:
+  // - A peer may already know the data directory's random id, which this file stores. With a new
+  //   id, this node would be refused as if its disk had been wiped.
   // - The node may already have written to its log.
   const bool known = transport_ != nullptr && transport_->may_be_known();
   if (!had_past_ && !known && !started_) node_file_.remove();
@@ -269,7 +270,8 @@ void HostedGroup::start_transport(bool serves_redis) {
   if (!has_counters_) config.client_frame_bytes_max = kSmallFrameBytesMax + kCommandBytesMax;
   TransportOwner& owner = *this;
   transport_ = std::make_unique<Transport>(process_.port, config, node_file_, owner);
-  // Until this node has read its log, it uses the members in the file NODE.
+  // This node has not read its log yet. Until it has, it uses the list of members that is saved in
+  // the data directory's file "NODE".
   members_.members = node_file_.members().members;
   if (!members_.members.empty() || node_file_.was_added()) transport_->set_members(members_);
 }
@@ -289,9 +291,9 @@ std::string HostedGroup::start_node() {
   node_->start();
   disk_->deliver();
   if (!node_->running()) {
-    // One possible cause is a wrong --groups option, such as "records" for a group that has stored
-    // counters. The node cannot tell this from data of a newer release, so add a hint to check the
-    // option.
+    // The start may have failed because of a wrong --groups option, such as "records" for a group
+    // that has stored counters. To the node, the stored data then looks as if a newer release had
+    // written it. So add a hint to check the option.
     return fmt::format("{}: {}{}", directory_, node_->message(),
                        options_.groups.empty()
                            ? ""
@@ -365,8 +367,9 @@ Time HostedGroup::deadline(bool hears_clients) const {
 void HostedGroup::begin_turn(Time at, bool had_events) {
   if (disk_->has_news()) disk_->deliver();
   if (at >= transport_->deadline()) transport_->on_time(at);
-  // Run the node only if it may have something to do. The Redis and HTTP servers do not announce
-  // new requests in `has_news_`. So if the group has such a server, run the node after every event.
+  // Run the node only if it may have something to do. Most incoming messages set `has_news_`, but
+  // Redis and HTTP requests do not. So if the group has a Redis or HTTP server, run the node after
+  // every event.
   has_stepped_ = has_news_ || disk_->delivered_count() != seen_disk_count_ ||
                  (had_events && !front_ends_.empty()) ||
                  at >= std::min({node_deadline_, front_end_deadline(), batching_.keeps_until()});
@@ -412,9 +415,10 @@ std::string HostedGroup::step(Time at) {
     kept_.clear();
   }
   node_->wake();
-  // Small writes finish immediately, because they only copy data into the page cache. Tell the node
-  // about them now, so that it can start its sync without delay. Also schedule another step at
-  // once, because the node may have more to write, such as the next piece of a snapshot.
+  // Tell the node about finished disk writes now, so that it can start its sync without delay.
+  // Small writes have already finished, because they only copy data into the page cache. Then wake
+  // the node again as soon as possible, because it may have more to write, such as the next piece
+  // of a snapshot.
   if (disk_->deliver()) node_deadline_ = std::min(node_deadline_, at);
   if (!node_->running()) return fmt::format("the node stops: {}", node_->message());
   const std::string error = after_step();
@@ -423,12 +427,13 @@ std::string HostedGroup::step(Time at) {
   return {};
 }
 
-// Updates the metrics, the text log and the file NODE after a step of the node. Returns an empty
-// string, or an error message if the node must stop.
+// Updates the metrics, the text log and the data directory's file NODE after a step of the node.
+// Returns an empty string, or an error message if the node must stop.
 //
 // Must be called before the step's messages are sent, for two reasons:
-// - A node whose data turns out to be an old copy must send nothing.
-// - The file NODE must record the first write to the log before other nodes rely on that write.
+// - If the node turns out to have started from an outdated backup, it must send nothing.
+// - Before other nodes rely on this node's log, NODE must record that the log exists, so that its
+//   loss would be noticed.
 std::string HostedGroup::after_step() {
   const Time at = now();
   metrics_.on_step(at, *node_, !kept_.empty());
@@ -457,7 +462,8 @@ std::string HostedGroup::after_step() {
   first_start_ = first_start_ && batch == 0;
   if (transport_->known_batch() > batch) {
     // A peer remembers that this node's log was once longer than it is now, so entries are missing.
-    // Stop the node, because a repair can begin only at startup.
+    // The other nodes can repair the log, but only after this node has restarted. So stop it with
+    // an error.
     return fmt::format(
         "the data directory {} is an older copy, or the end of its log is damaged or missing: "
         "another node remembers that more was written to it. Start this node again, and the others "
@@ -477,9 +483,10 @@ std::string HostedGroup::after_step() {
   return node_file_.begin_storing_batches();
 }
 
-// Passes any change of the group's members on to the transport and to the file NODE. The file needs
-// them because a restarting node connects to its peers before it reads its log. Returns an empty
-// string, or an error message if the node must stop.
+// If the group's members have changed, tells the transport, and saves them in the file named NODE.
+// They are saved there because a restarting node connects to its peers before it reads its log.
+// Returns an empty string on success, and otherwise an error message. After an error, the node must
+// stop.
 std::string HostedGroup::follow_members() {
   const Raft& raft = node_->raft();
   std::vector<Member> members = raft.reachable_members();
@@ -601,7 +608,8 @@ std::string HostedGroup::on_members_command(const net::MembersCommand& command) 
     std::vector<Member> members;
     for (const net::Member& message : messages) {
       Member member = from_message(message);
-      // Clients do not know the directory ids of the current members, so fill them in here.
+      // Each member's data directory has an id, which clients do not know. For current members,
+      // fill it in here.
       const Member* current = node_->raft().members().find(member.id);
       if (current != nullptr && member.directory_id == 0) {
         member.directory_id = current->directory_id;
@@ -611,8 +619,9 @@ std::string HostedGroup::on_members_command(const net::MembersCommand& command) 
     return members;
   };
   std::vector<Member> to = read(command.to());
-  // Add the missing addresses and ids of data directories to the list of members. The list becomes
-  // part of the log, so nodes that are added later can read this information there.
+  // Fill in each member's network address and data directory id, where they are missing. The list
+  // of members becomes part of the log, so nodes that are added later can read this information
+  // there.
   fill_in_addresses(to, options_.members);
   for (Member& member : to) {
     if (member.directory_id != 0) continue;
@@ -650,8 +659,8 @@ void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
   // Keep running if a peer does not host this group. This is normal while an operator adds the
   // group to a cluster, because the nodes are restarted one after the other.
   if (refusal == net::REFUSAL_GROUP && !is_alone()) return;
-  // If this node was started with --join, keep running. It is normal that peers refuse such a node
-  // until they learn that it was added to the group.
+  // If this node was started with --join, keep running despite the refusal. Peers normally refuse
+  // such a node until they learn that the group has added it.
   if (node_file_.voters().empty()) return;
   const bool other_directory = refusal == net::REFUSAL_OTHER_DIRECTORY;
   const bool by_most = 2 * transport_->refusing_count() > options_.members.size() - 1;
@@ -717,7 +726,7 @@ void HostedGroup::on_status_request(net::Status& status) {
   status.set_changing_members(raft.is_changing_members());
   // Report the directory id only while this node waits to be added to the group. has_joined() alone
   // is not enough to tell this: it can be false just after a restart, even for a node that was
-  // added long ago. So check the file NODE, too.
+  // added long ago. So also ask node_file_, which keeps the list of members on disk.
   if (!raft.has_joined() && node_file_.waits()) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());

@@ -32,7 +32,8 @@ class HostedGroup final : private Clock,
                           private TransportOwner,
                           private RedisOwner {
  public:
-  // What all groups of a process share. These objects must outlive the groups.
+  // One process can host several Raft groups. These are the objects that they all share, and that
+  // must outlive them.
   struct Process {
     const ServerOptions& options;
     const std::vector<GroupOption>& groups;
@@ -59,24 +60,27 @@ class HostedGroup final : private Clock,
   std::string start_redis();
   std::string start_records();
   std::string start_node();
-  // Cleans up after a failed start. If it was the node's first start, the new file NODE is normally
-  // deleted, so that the operator can try again with other options.
+  // Cleans up after a failed start. If it was the node's first start, deletes the new file NODE, so
+  // that the operator can try again with other options. The file is kept if a peer may already know
+  // this node, or if the node may have written to its log.
   void undo_first_start();
 
   // Returns the time by which the event loop must wake up for this group. `hears_clients` is false
   // while the server has paused reading from clients. In that case, the deadlines of the Redis and
   // HTTP servers are ignored.
   Time deadline(bool hears_clients) const;
-  // Lets the node execute a step if it has something to do. `had_events` says whether the event
-  // loop has had any event, for this group or for another one.
+  // Runs the node once, if it may have something to do. `had_events` is true if this iteration of
+  // the event loop has had any event, even one for another Raft group in this process.
   void begin_turn(Time at, bool had_events);
-  // Sends the replies to Redis and HTTP clients, and tells `batching_` what has happened in this
-  // iteration of the event loop. Must be called after Port::flush(), with its result as `answered`.
-  // `heard_clients` is false if the server had paused reading from clients.
+  // Ends an iteration of the event loop: sends the replies to Redis and HTTP clients, and updates
+  // `batching_`, which decides how long to collect requests for one disk write.
+  //
+  // Call Port::flush() first. Pass its result, the number of connections that were sent something,
+  // as `answered`. `heard_clients` is false if the server had paused reading from clients.
   void end_turn(Time at, bool heard_clients, size_t answered);
   Time deaf_until() const { return batching_.deaf_until(); }
-  // Returns why the group cannot continue, or an empty string. After a failure, the queued messages
-  // of the group must not be sent.
+  // Returns an error message if the group cannot continue, and otherwise an empty string. After an
+  // error, the caller must stop without sending the messages that the group has queued.
   const std::string& failure() const { return failure_; }
   PosixDisk& disk() { return *disk_; }
   Transport& transport() { return *transport_; }
@@ -85,7 +89,8 @@ class HostedGroup final : private Clock,
   // and is_handing_over() returns true until this has succeeded or failed.
   void hand_over();
   bool is_handing_over() const { return handing_over_; }
-  // Updates the file NODE for the last time before the process ends.
+  // Saves how far the logs of this node and its peers have grown, in the data directory's file
+  // "NODE". Call this just before the process ends.
   void close();
 
   // Must be called when the options of the process have changed.
@@ -100,8 +105,9 @@ class HostedGroup final : private Clock,
   // Implements the interface Clock.
   Time now() override { return monotonic_now(); }
   void set_deadline(Time deadline) override { node_deadline_ = deadline; }
-  // Implements the interface Network. Answers for Redis and HTTP clients are passed directly to
-  // `redis_` or `records_`. All other messages are sent over the network.
+  // Implements the interface Network. Answers for Redis and HTTP clients are passed directly to the
+  // Redis server (`redis_`) or the HTTP server (`records_`). All other messages are sent over the
+  // network.
   void send(Envelope&& envelope) override;
 
   void on_envelope(Envelope&& envelope) override;
@@ -158,19 +164,20 @@ class HostedGroup final : private Clock,
   std::unique_ptr<Transport> transport_;
   std::unique_ptr<Wal> wal_;
   std::unique_ptr<Node> node_;
-  // The members of the group to which the transport can connect. If the members in the log change,
-  // follow_members() updates this list.
+  // The group's members, as last passed to the transport so that it can connect to them. If the
+  // members in the log change, follow_members() updates this list.
   MemberList members_;
   Time node_deadline_ = kNever;
   Batching batching_;
   std::vector<Envelope> kept_;  // requests that batching_ holds back, in the order of their arrival
-  // How many forwarded requests were answered in this iteration of the event loop. `batching_`
-  // needs this number to decide whether to wait for more requests.
+  // Counts the answers, in this iteration of the event loop, to client requests that other nodes
+  // have forwarded to this one. These clients may soon send their next requests, so `batching_`
+  // uses the count to decide whether to wait for them.
   size_t forwarded_answer_count_ = 0;
   std::unique_ptr<RedisServer> redis_;  // null: not started yet, or Redis clients are not served
   std::unique_ptr<RecordsServer> records_;  // null: not started yet, or no records are served
-  // The Redis and HTTP servers of this group, as far as it has them. This list lets the event loop
-  // treat them alike.
+  // The servers through which clients reach this group: its Redis server and its HTTP server, if
+  // they exist. This list lets the event loop treat both alike.
   std::vector<FrontEnd*> front_ends_;
   Metrics metrics_;
 };

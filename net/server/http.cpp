@@ -133,7 +133,7 @@ class HttpServer::Client final : private Watcher {
     handle_request();
   }
 
-  // Passes the first request that was received to the handler, if it is complete.
+  // If `received_` begins with a complete request, passes that request to the server's handler.
   void handle_request() {
     HttpRequest request;
     const int code = parse_http_request(received_, request, request_bytes_, keeps_);
@@ -164,9 +164,9 @@ class HttpServer::Client final : private Watcher {
       return end();
     }
     answer_ = {};
-    // If the client's next request is already in `received_`, waiting for more input could take
-    // forever. Wait for the socket to be writable instead. It normally is, so on_ready() is called
-    // at once and handles the request.
+    // The client's next request may already be in `received_`. Then no more input may ever come, so
+    // wait for the socket to be writable instead. A socket is almost always writable, so on_ready()
+    // is called at once and handles the request.
     watch(received_.empty() ? EPOLLIN : EPOLLOUT);
   }
 

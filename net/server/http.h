@@ -1,5 +1,6 @@
 // HttpServer: a small HTTP server on the event loop of a node. It serves the pages for monitoring
-// (--metrics-listen) and the labelled records (--http-listen).
+// (--metrics-listen), and the API for storing and querying records with key=value labels
+// (--http-listen).
 //
 // A client can send several requests on one connection. The server reads the next request only when
 // the previous one was answered. It limits the number of connections and the size of each request,
@@ -22,12 +23,13 @@
 namespace tally {
 
 struct HttpConfig {
-  // The maximum number of open connections. At this limit, the server makes room for a new client:
-  // it finds the IP address with the most connections, and closes the one that has been idle
-  // longest.
+  // The maximum number of open connections. At this limit, the server closes one to make room for a
+  // new client. It picks the IP address with the most connections, and from these the connection
+  // that has been idle longest.
   size_t connection_count_max = 64;
-  // This node's TLS certificate. The object must outlive the server. If null, the server does not
-  // support TLS. Otherwise, clients must use TLS, and need a certificate.
+  // This node's TLS certificate, or null for a server without TLS. The object must outlive the
+  // server. If it is set, clients must use TLS and show their own certificate, unless
+  // `allows_plain` is true.
   TlsCredentials* credentials = nullptr;
   bool allows_plain = false;  // if `credentials` is set: also accept connections without TLS
 };

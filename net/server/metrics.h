@@ -46,8 +46,8 @@ class LatencyHistogram {
 class Metrics {
  public:
   // Must be called for each request that arrives. `of_client` is false if another node has
-  // forwarded the request. `now` is a function that reads the clock. To save time, it is called
-  // only for the first request after each step of the node.
+  // forwarded the request. `now` is a function that reads the clock. To save time, the clock is
+  // read only for the first request since the last on_step().
   template <class Clock>
   void on_request(bool of_client, const Clock& now) {
     request_count_ += of_client;
@@ -56,8 +56,8 @@ class Metrics {
   // Must be called after each step of the node. `kept` is true if the server holds back requests to
   // collect a larger batch (net/server/batching.h).
   void on_step(Time now, const Node& node, bool kept);
-  // Must be called after the answers of the last step were sent. Records how long the answered
-  // commands took.
+  // Records the latency of the commands that were just answered. Must be called each time the
+  // server has sent the node's answers to the clients.
   void on_flushed(Time now) { advance(replied_, applied_index_, now); }
   // Returns true if on_flushed() has any latencies to record. Otherwise, the caller can skip that
   // call.
@@ -97,7 +97,7 @@ class Metrics {
     std::deque<Batch> waiting;  // batches that have not reached this stage yet, oldest first
   };
   // Records that all log entries up to `index` have reached `stage`, such as "committed". Adds the
-  // time that they took to the stage's histogram.
+  // time since they were proposed to the stage's histogram.
   static void advance(Stage& stage, LogIndex index, Time now);
   std::vector<prometheus::MetricFamily> collect(const net::Status& status) const;
   std::array<Stage*, 5> stages() {

@@ -36,11 +36,12 @@ constexpr std::string_view kRemedy =
     "It says whose data directory this is. Bring it back from any copy of this directory";
 
 // The size of the signatures that prove_batch() creates. A signature is the first half of an
-// HMAC-SHA256, which is still too long to guess.
+// HMAC-SHA256. These 128 bits are enough to prevent guessing.
 constexpr size_t kProofBytes = 16;
-// Peers remind a starting node how many batches its log once had. If the node has no key to verify
-// this number, it believes the number only if it exceeds its own by at most this much. No real log
-// grows by so many batches. (Only a file NODE from an older release has no key.)
+// Peers tell a starting node how many writes its log once had, and the node normally checks this
+// count with its secret key. Data directories from older releases have no key. The node then
+// believes the count unless it exceeds the node's own count by more than this constant. No real log
+// grows that much.
 constexpr uint64_t kUnprovenBatchesMax = uint64_t{1} << 48;
 
 // Returns a new secret key for the file.
@@ -120,8 +121,8 @@ std::string NodeFile::load(const std::string& directory) {
   const size_t end = text.rfind(kChecksumPrefix);
   const bool has_checksum = end != std::string::npos;
   const bool intact = has_checksum && text.substr(end) == checksum_line(text.substr(0, end));
-  // If the file has another release's format, say so instead of calling it damaged. Old formats
-  // have no checksum, so the checksum may be missing here.
+  // If the file has another release's format, say so instead of calling it damaged. This includes
+  // files without a checksum, because old formats had none.
   if (parsed && content.version() != kVersion && (intact || !has_checksum)) {
     return fmt::format("{}: format {}, this program reads {}; run the release that wrote it", path,
                        content.version(), kVersion);
@@ -325,8 +326,9 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
 std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
-  // Also exclude the members that are named in the log. The file NODE may not know all of them,
-  // because it records only committed changes of the members.
+  // Also mark the other members that the log names as left behind, so that this node will refuse
+  // them. The loop over content_.peers() may have missed some, because content_ records only
+  // committed changes of the members.
   for (const Member& member : members) {
     const bool is_other = member.id != self.id && member.directory_id != 0;
     if (is_other) content.add_left_behind(member.directory_id);
@@ -342,8 +344,9 @@ bool NodeFile::has_left(uint64_t directory_id) const {
   return std::find(left.begin(), left.end(), directory_id) != left.end();
 }
 
-// Replaces the file NODE with a file that contains `content`. Changes content_ only after the new
-// file is durable. Returns an empty string on success, and otherwise an error message.
+// Writes `content` to the file named NODE, replacing the old file. The copy in memory, content_, is
+// updated only after the new file is durable. Returns an empty string on success, and otherwise an
+// error message.
 std::string NodeFile::save(const net::NodeFile& content) {
   // Wait for the background write of begin_storing_batches(), if there is one. Otherwise, its older
   // content could overwrite the file that is written here.

@@ -39,9 +39,9 @@ Member from_message(const net::Member& message);
 
 // Returns true if `directory` contains a file NODE.
 bool has_node_file(const std::string& directory);
-// Returns the directory that holds the files of `group`. This is `data`, unless the file NODE
-// exists only in the subdirectory `data`/`group`. Such subdirectories are created by a process that
-// hosts several groups.
+// Returns the directory that holds the files of `group`. Normally, this is `data` itself. But a
+// process that hosts several groups gives each group a subdirectory, `data`/`group`. The
+// subdirectory is returned if it contains a file named NODE, and `data` does not.
 std::string find_group_directory(const std::string& data, const std::string& group);
 
 class NodeFile {
@@ -58,17 +58,19 @@ class NodeFile {
   // REQUIRES: !exists().
   std::string create(const Identity& identity, const std::string& cluster, const std::string& group,
                      const std::vector<uint64_t>& voters);
-  // Deletes the file. This is allowed only if the first start of the node has failed before any
-  // other node could have stored the directory's id.
+  // Deletes the file NODE, to undo a first start that has failed. This is allowed only if no peer
+  // can have stored the id of this data directory yet. The next start creates a new id, which such
+  // a peer would refuse.
   void remove();
   // Checks that this data directory belongs to the node `identity`. Returns an empty string if so,
   // and otherwise an error message.
   //
-  // If the group still has its original members, the node ids in --peers (`voters`) must also be
-  // the same as at the first start. Nodes with different lists could elect two leaders.
+  // Also checks that `voters`, the node ids in --peers, are the same as at the first start. If the
+  // nodes disagreed about the voters, they could elect two leaders. This check is skipped once the
+  // members of the group have been changed.
   std::string check(const Identity& identity, const std::vector<uint64_t>& voters) const;
-  // Returns the identity of the node to which the data directory belongs: its cluster, its group,
-  // its id, and the id of the directory.
+  // Returns the identity of the node that owns the data directory. It consists of the node's
+  // cluster, group and id, and the directory's id.
   // REQUIRES: exists().
   Identity identity() const;
   uint64_t directory_id() const { return content_.directory_id(); }
@@ -76,11 +78,12 @@ class NodeFile {
   // REQUIRES: exists().
   const std::string& cluster() const { return content_.cluster(); }
   const std::string& group() const { return content_.group(); }
-  // Returns the voters with which the group began. Empty: this node was added later.
+  // Returns the voters with which the group began. The result is empty if this node joined the
+  // group later.
   std::vector<NodeId> voters() const;
 
-  // Returns the list of members that store_members() has written. It contains no members if the
-  // members of the group have never changed.
+  // Returns the list of members that store_members() has saved in the file. The list is empty if
+  // the group has never changed its members.
   MemberList members() const;
   // Writes the list of members to the file. A new node can have the id of an earlier member. The
   // file then remembers the data directory of the new node instead of the old one.
@@ -95,44 +98,47 @@ class NodeFile {
   // Returns the number of the newest batch that this node is known to have written to its log, or 0
   // if it has written none. If the log on disk ends before this batch, it has lost entries.
   uint64_t batch() const { return content_.batch(); }
-  // Records that this node has written batch number `batch` to its log. Returns an empty string on
+  // Records that this node has made write number `batch` to its log. Returns an empty string on
   // success, and otherwise an error message.
   //
-  // The very first batch number is saved to disk at once. If the node later finds its log empty, it
-  // then knows that it has lost data. store_batches() saves all later numbers.
+  // Only the very first number is saved to disk at once. If the node later finds its log empty, it
+  // then knows that it has lost data. Later numbers stay in memory until store_batches() is called.
   std::string see_batch(uint64_t batch);
-  // The log length that a peer last reported. `number` is the number of the peer's latest write to
-  // its log, and `proof` is the peer's signature for that number. This node sends both back when
-  // the peer reconnects, so that the peer notices if it has lost log entries.
+  // How far a peer has written its log, according to its last report. The peer numbers its writes,
+  // and `number` is the latest one. `proof` is the peer's signature for this number. When the peer
+  // reconnects, this node sends both back, so that the peer notices if it has lost log entries.
   struct PeerBatch {
     uint64_t number = 0;  // 0: no number is known
     std::string proof;
   };
   // Returns the log length that a peer last reported. The peer is identified by the id of its data
-  // directory. This node sends the length back when the peer reconnects, so that the peer notices
-  // if it has lost log entries.
+  // directory. When the peer reconnects, this node sends the length back. The peer can then tell
+  // whether its own log has become shorter.
   PeerBatch peer_batch(uint64_t directory_id) const;
-  // Remembers the log length that a peer has just reported. `directory_id` identifies the peer.
-  // Does nothing if the peer is unknown.
+  // Remembers `batch`, the log length that a peer has just reported. `directory_id` is the id of
+  // that peer's data directory. Does nothing if no known peer has this id.
   void see_peer_batch(uint64_t directory_id, const PeerBatch& batch);
-  // Saves the latest known lengths of this node's log and of its peers' logs in the file. Returns
-  // an empty string on success, and otherwise an error message.
+  // Saves in the file NODE how long this node's log and its peers' logs are, as far as known. The
+  // lengths are counted in batches of entries. Returns an empty string on success, and otherwise an
+  // error message.
   std::string store_batches();
-  // Starts to do the work of store_batches() in the background, so that a slow disk does not block
-  // the node. Does nothing if the previous background write is still running. Returns an error
-  // message if the previous write has failed, and otherwise an empty string.
+  // Starts to save the latest known lengths of this node's log and of its peers' logs. Unlike
+  // store_batches(), it writes in the background, so that a slow disk does not block the node. Does
+  // nothing if the previous background write is still running. Returns an error message if that
+  // write has failed, and otherwise an empty string.
   std::string begin_storing_batches();
 
   // Signs `batch`, the number of the latest write to this node's log, with this node's secret key.
-  // The node sends the number and the signature to its peers. When a peer later sends them back,
-  // the signature proves that the number is genuine.
+  // Peers store the number and the signature, and later send them back, so that this node can
+  // notice if it has lost writes. The signature proves that the peer has not made the number up.
   // REQUIRES: exists()
   std::string prove_batch(uint64_t batch) const;
-  // Returns true if `proof` is this node's own signature for `batch` (see prove_batch()). This
-  // shows that the peer who sent the number has not made it up.
+  // Checks the number of a write to this node's log, which a peer has sent back. Returns true if
+  // `proof` is this node's own signature for the number `batch` (see prove_batch()). The peer then
+  // cannot have made the number up.
   //
-  // If the file NODE had no key when it was loaded, any plausible number is accepted (see
-  // `new_key_`).
+  // If this node has only just created its signing key (`new_key_`), peers have no valid signatures
+  // yet. Any plausible number is then accepted.
   // REQUIRES: exists()
   bool is_proven(uint64_t batch, std::string_view proof) const;
 
@@ -149,19 +155,22 @@ class NodeFile {
   // votes. `peer_was_added` is true if the peer joined the group later. accepts_directory() in
   // core/raft/members.h has the exact rules.
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
-  // Stores the id of the data directory of `peer`, unless it is already known. Call this after
-  // accepting the peer. Returns an empty string on success, and otherwise an error message.
+  // Stores `directory_id` as the id of the peer's data directory, unless an id is already stored.
+  // Call this after accepting the peer's handshake. Returns an empty string on success, and
+  // otherwise an error message.
   //
-  // Does nothing for a peer that joined the group later (`peer_was_added`), because its id comes
-  // from the list of members.
+  // Does nothing for a peer that joined the group later (`peer_was_added`), because the list of
+  // members already contains the directory id of such a peer.
   std::string remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);
 
   // Rewrites the file so that this node, `self`, is the only member of its group. `tallyctl
-  // unsafe-recover` does this after most nodes were lost. From then on, this node refuses all other
-  // old members if they come back. `members` lists the old members according to the log. Returns an
-  // empty string on success, and otherwise an error message.
+  // unsafe-recover` does this after most nodes were lost.
+  //
+  // `members` lists the former members, according to the log. If one of them comes back, this node
+  // refuses it. Returns an empty string on success, and otherwise an error message.
   std::string leave_others(const Member& self, const std::vector<Member>& members);
-  // Returns true if leave_others() has excluded the node with this data directory from the group.
+  // Returns true if `tallyctl unsafe-recover` has removed the node with this data directory from
+  // the group (see leave_others()).
   bool has_left(uint64_t directory_id) const;
 
  private:
@@ -170,14 +179,15 @@ class NodeFile {
   const net::NodeFile::Peer* find_peer(NodeId peer) const;
 
   std::string directory_;
-  // The content of the file, kept in memory. Its log lengths may be newer than those on disk,
-  // because store_batches() saves them only from time to time.
+  // The content of the file, kept in memory. The file records how long the logs of this node and
+  // its peers are. These lengths may be newer here than on disk, because store_batches() saves them
+  // only from time to time.
   net::NodeFile content_;
-  // A new key for signing batch numbers, generated because the file NODE came from an older release
-  // and had no key. Otherwise empty. store_batches() saves the key.
+  // A newly generated secret key for prove_batch(). It is set only if the loaded file had no key,
+  // because an older release wrote it. store_batches() saves the key.
   //
-  // While this is set, is_proven() does not check signatures, because the peers cannot yet be
-  // expected to hold signatures made with the new key.
+  // Peers store this node's signatures and later send them back, but they may not have one from the
+  // new key yet. So while this is set, is_proven() does not check signatures.
   std::string new_key_;
   std::future<std::string> storing_;  // the result of the last begin_storing_batches()
 };

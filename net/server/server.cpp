@@ -21,14 +21,15 @@ namespace {
 // A starting node waits up to this long for answers from its peers. They can tell it if its disk
 // was wiped or restored from an old backup.
 constexpr Duration kAskPeersMax = std::chrono::seconds(2);
-// If a disk sync blocks the event loop for longer than this, a second thread soon takes over the
-// loop, so that heartbeats are not delayed.
+// If a disk sync blocks the event loop for longer than this, a second thread takes over the loop,
+// so that heartbeats are not delayed. The takeover happens after twice this time at the latest.
 constexpr Duration kSyncPatience = std::chrono::milliseconds(10);
 // If a sync on the thread of the event loop takes longer than this, the disk is considered slow.
 // Worker threads then execute all syncs for some time.
 constexpr Duration kQuickSync = std::chrono::milliseconds(1);
-// After a slow sync, the event loop leaves all syncs to worker threads for a while. This period is
-// the duration of the slow sync times this factor: for example, 50 ms after a sync of 5 ms.
+// The event loop normally executes disk syncs itself. After a slow sync, it leaves them to worker
+// threads for this many times as long as that sync took: for example, for 50 ms after a sync of 5
+// ms.
 constexpr int kSlowSyncFactor = 10;
 
 // Returns the address at which this node listens for peers and clients.
@@ -155,10 +156,10 @@ std::string Server::start() {
 }
 
 // Loads the TLS certificates, if the node uses TLS. Returns an error message if other computers
-// could connect without TLS, unless --insecure allows this.
+// could connect to a port without TLS. The option --insecure turns this error off.
 //
-// The monitoring port (--metrics-listen) is exempt, because it is read-only and shows only numbers
-// and node ids. So remote monitoring does not need --insecure.
+// The monitoring port (--metrics-listen) is not checked, because it is read-only and shows only
+// numbers and node ids. So remote monitoring does not need --insecure.
 std::string Server::secure_ports() {
   if (!options_.tls.empty()) {
     credentials_ = std::make_unique<TlsCredentials>(options_.tls, options_.cluster, options_.id);
@@ -199,7 +200,8 @@ PortConfig Server::port_config() const {
   return config;
 }
 
-// Creates the port and the groups, and decides which groups serve Redis clients and HTTP clients.
+// Creates the Raft groups, and the Port object that manages the TCP connections for all of them.
+// Also decides which groups serve Redis clients and HTTP clients.
 std::string Server::create_groups() {
   port_ = std::make_unique<Port>(loop_, clients_loop_, port_config(),
                                  [this](const std::string& text) { log_.event(text); });
@@ -215,9 +217,9 @@ std::string Server::create_groups() {
     groups_.push_back(std::make_unique<HostedGroup>(process, option.name, directory,
                                                     make_machine(option.kind, machine_)));
     HostedGroup* group = groups_.back().get();
-    // Redis and HTTP clients use only the groups named by --redis-group and --http-group. If the
-    // server picked a suitable group itself, a change of --groups could silently send increments to
-    // a different group.
+    // Redis and HTTP clients use only the groups named by --redis-group and --http-group. Simply
+    // taking the first group with counters would be unsafe: after a change of --groups, increments
+    // could silently go to a different group.
     const auto is_chosen = [&](const std::string& name) {
       return options_.groups.empty() || option.name == name;
     };
@@ -278,9 +280,9 @@ std::string Server::listen() {
   return error.empty() ? error : "--metrics-listen: " + error;
 }
 
-// Tries to connect to every peer before the node starts, for at most kAskPeersMax. The peers'
-// answers reveal whether this node's disk was wiped or restored from an old backup. Returns an
-// empty string, or the reason why this node must not start.
+// Tries to connect to every peer before the node starts, and waits no longer than kAskPeersMax for
+// their answers. The answers reveal whether this node's disk was wiped or restored from an old
+// backup. Returns an empty string if the node may start, and otherwise the reason why it must not.
 std::string Server::ask_peers() {
   const Time until = monotonic_now() + kAskPeersMax;
   for (;;) {
@@ -315,9 +317,9 @@ std::string Server::start_nodes() {
 
 // ---- One iteration of the event loop ----
 
-// Runs one iteration of the event loop: waits for events, lets each group that has work execute a
-// step, and sends the messages of all groups together. Returns false if a group has failed, or if
-// the standby thread has taken over the loop during a slow disk sync.
+// Runs one iteration of the event loop: waits for events, lets each Raft group do its work, and
+// sends the messages of all groups together. Returns false if a group has failed. Also returns
+// false if a disk sync blocked this thread for so long that another thread has taken over the loop.
 bool Server::turn() {
   Loop& loop = attended();
   const bool hears_clients = &loop == &clients_loop_;
@@ -335,9 +337,9 @@ bool Server::turn() {
   return sync();
 }
 
-// Returns the time until which the server pauses reading from clients, in order to collect a larger
-// batch (net/server/batching.h). With several groups, the shortest pause applies, so that no group
-// delays the clients of another.
+// Returns the time until which the server does not read from clients. This pause lets their
+// requests accumulate into a larger batch (net/server/batching.h). If the server runs several Raft
+// groups, it takes the shortest of their pauses, so that no group delays the clients of another.
 Time Server::deaf_until() const {
   Time until = kNever;
   for (const auto& group : groups_) until = std::min(until, group->deaf_until());
@@ -345,17 +347,19 @@ Time Server::deaf_until() const {
 }
 
 // Returns the event loop to run now. Normally this is `clients_loop_`, which watches all sockets.
-// While the server pauses reading from clients, it is `loop_`, which leaves out their sockets.
+// But the server sometimes stops reading from clients for a moment, so that their requests form a
+// larger batch. It then runs `loop_`, which does not watch the clients' sockets.
 Loop& Server::attended() { return monotonic_now() < deaf_until() ? loop_ : clients_loop_; }
 
-// Starts the disk syncs that the groups have asked for. Returns false if another thread has taken
-// over the event loop in the meantime.
+// Starts the disk syncs that the groups have asked for. Worker threads normally execute them. But
+// if the event loop is idle and the disk is fast, this thread executes one sync itself, which saves
+// two context switches.
 //
-// Worker threads normally execute the syncs. But if the event loop is idle and the disk is fast,
-// this thread executes one sync itself, which saves two context switches.
+// If that sync takes too long, another thread takes over the event loop, and this function returns
+// false.
 bool Server::sync() {
-  // Several groups may have a sync waiting, but this thread can execute only one. Keep the last
-  // one, and pass the others to worker threads.
+  // Several Raft groups may have a disk sync waiting. A sync blocks this thread, so keep only the
+  // last one for this thread, and pass the others to worker threads.
   PosixDisk* disk = nullptr;
   for (const auto& group : groups_) {
     if (!group->disk().has_held_sync()) continue;
@@ -368,9 +372,10 @@ bool Server::sync() {
     disk->release_sync();
     return true;
   }
-  // Assume for now that this sync will be slow, so that worker threads get the next syncs. The time
-  // is corrected after the sync. It must be set in advance, because if the sync hangs, another
-  // thread takes over the event loop and the correction never runs.
+  // Assume for now that this sync will be slow: move sync_here_from_ into the future, so that
+  // worker threads do the next syncs. This cannot wait until the sync has returned, because the
+  // sync may hang while another thread takes over the event loop. If the sync returns in time, the
+  // value is corrected below.
   sync_here_from_ = begun + kSlowSyncFactor * 2 * kSyncPatience;
   if (!disk->sync_here(loop_threads_)) return false;
   const Duration took = monotonic_now() - begun;

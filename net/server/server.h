@@ -29,8 +29,8 @@ class Server final : private Watcher {
   // empty string on success. If the options are not valid, returns an error message.
   using Reload = std::function<std::string(ServerOptions&)>;
 
-  // `machine` is the state machine for all groups for which the options name no other one. It must
-  // outlive this object.
+  // `machine` is the default state machine: each group uses it unless `options` selects another one
+  // for that group. `machine` must outlive this object.
   Server(const ServerOptions& options, const StateMachine& machine, Reload reload);
   ~Server() override;
 
@@ -82,8 +82,8 @@ class Server final : private Watcher {
   LoopThreads loop_threads_;
   int signal_fd_ = -1;
   uint64_t stop_count_ = 0;  // how many signals have asked the process to stop
-  // The earliest time at which the event loop's thread may execute a sync itself again. After a
-  // slow sync, it leaves all syncs to worker threads for a while.
+  // Until this time, the event loop leaves all disk syncs to worker threads, because a recent sync
+  // was slow. Afterwards, it may execute syncs on its own thread again.
   Time sync_here_from_;
   std::unique_ptr<Port> port_;
   std::vector<std::unique_ptr<HostedGroup>> groups_;

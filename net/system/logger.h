@@ -25,10 +25,10 @@ class Logger {
   // Writes a line such as "2026-01-31T12:00:00.000Z info node=1 text". Lines of more than 4 KiB are
   // truncated.
   void line(std::string_view level, std::string_view text);
-  // Writes a line with the level "info", but limits the rate: up to ten lines at once, and five
-  // lines per second on average. Use this function for events that clients can cause as often as
-  // they like, such as failed connections. If there are more events, they are only counted, and a
-  // later line reports their number.
+  // Writes an "info" line, unless too many have been written lately. The limit is five lines per
+  // second on average, with bursts of up to ten. Lines beyond the limit are dropped, and a later
+  // line says how many. Use this function for events that clients can cause as often as they like,
+  // such as failed connections.
   void event(std::string_view text);
 
  private:

@@ -68,8 +68,8 @@ class Loop final : private Watcher {
   void nest(Loop& inner) { watch(inner.epoll_, EPOLLIN, inner); }
 
  private:
-  // Called if this loop is nested in another loop, and one of this loop's file descriptors is
-  // ready.
+  // Handles the ready file descriptors of this loop, without waiting. Called by an outer loop that
+  // watches this one (see nest()).
   void on_ready(uint32_t /*events*/) override { turn(Time::min()); }
 
   int epoll_ = -1;

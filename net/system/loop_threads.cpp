@@ -28,19 +28,19 @@ void LoopThreads::drive(const std::function<bool()>& turn) {
   }
 }
 
-// Runs on the idle thread. Waits for `patience_`, and then checks on the thread that runs the event
-// loop:
-// - If that thread was in the same blocking call all the time, this thread takes over the loop.
-// - If that thread made no blocking call, this thread sleeps until the next one begins, to avoid
-//   needless wake-ups.
+// Of the two threads, one runs the event loop, and the other stands by in this function. The
+// standby thread waits for `patience_`, and then acts:
+// - If the loop was stuck in one blocking call all that time, the standby thread takes it over.
+// - If the loop made no blocking call, the standby thread sleeps until the next such call begins,
+//   to avoid needless wake-ups.
 void LoopThreads::stand_by(std::unique_lock<std::mutex>& lock) {
   standing_by_ = true;
   const uint64_t before = away_count_;
   const bool was_away = away_;
   changed_.wait_for(lock, patience_, [&] { return ended_; });
   if (was_away && away_ && away_count_ == before) {
-    // This thread has waited for `patience_`, and the other thread was inside the same blocking
-    // call all the time. So this thread takes over the event loop.
+    // The thread that runs the event loop has been stuck in one blocking call for at least the
+    // duration `patience_`. So this thread takes over the loop.
     driver_ = std::this_thread::get_id();
     away_ = false;
   } else if (away_count_ == before) {

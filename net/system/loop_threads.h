@@ -22,8 +22,8 @@ namespace tally {
 
 class LoopThreads {
  public:
-  // If a blocking call holds up the event loop for longer than `patience`, the second thread may
-  // take over the loop. It does so after twice that time at the latest.
+  // Two threads take turns running the event loop. If one is stuck in a blocking call, the other
+  // waits for at least `patience` and at most twice as long, and then takes over.
   explicit LoopThreads(Duration patience) : patience_(patience) {}
 
   // Runs the event loop: calls `turn` repeatedly until it returns false. run() starts a second
@@ -31,14 +31,15 @@ class LoopThreads {
   // threads have finished.
   void run(const std::function<bool()>& turn);
 
-  // Calls the blocking function `block` on this thread. If the call takes too long, the other
-  // thread takes over the event loop, and this function returns false. The caller must then return
-  // from `turn` without accessing any data of the loop.
-  // REQUIRES: called within `turn`, and may_block() returns true.
+  // Calls the blocking function `block` on this thread. If the call takes too long, the waiting
+  // second thread takes over the event loop, and this function returns false. The caller must then
+  // end its iteration of the loop without accessing any data of the loop.
+  // REQUIRES: called within the callback `turn` that was passed to run(), and may_block() returns
+  // true.
   bool block(const std::function<void()>& block);
-  // Returns true if the other thread is ready to take over the event loop. If it is not, a blocking
-  // call would stop the loop.
-  // REQUIRES: called within `turn`.
+  // Returns true if the calling thread may make a blocking call, because a second thread is ready
+  // to take over the event loop.
+  // REQUIRES: called within `turn`, the function that was passed to run().
   bool may_block();
 
  private:

@@ -20,8 +20,8 @@ namespace {
 // The number of worker threads. With two of them, an operation on the log does not have to wait for
 // a slow operation on another file, such as the sync of a snapshot.
 constexpr size_t kWorkerCount = 2;
-// If a write or a sync has more data than this, a worker thread executes it. On the thread of the
-// event loop, such a long operation could delay Raft's heartbeats.
+// Writing or syncing more than this many bytes is always left to a worker thread. On the thread of
+// the event loop, such a long operation could delay Raft's heartbeats.
 constexpr size_t kSmallBytesMax = size_t{64} << 10;
 // The maximum number of files that stay open. If there are more, some of those without unfinished
 // operations are closed. They are opened again when they are needed.
@@ -47,8 +47,8 @@ DiskStatus status_of_call(int result) { return result == 0 ? DiskStatus::kOk : s
 DiskStatus begin_writeback(int fd, uint64_t offset, size_t length) {
   const int result = sync_file_range(fd, static_cast<off_t>(offset), static_cast<off_t>(length),
                                      SYNC_FILE_RANGE_WRITE);
-  // Some containers do not allow this system call. This is no problem, because the next sync writes
-  // the data anyway.
+  // Some containers do not allow sync_file_range(). This is no problem, because the next sync
+  // writes the data anyway.
   if (result != 0 && (errno == ENOSYS || errno == EPERM)) return DiskStatus::kOk;
   return status_of_call(result);
 }
@@ -348,8 +348,8 @@ void PosixDisk::work() {
 
 // Marks `call` as done, and adds its result to done_. If `tell` is true, also wakes the event loop.
 //
-// Both changes happen under one lock. Otherwise, the next operation on the same file could finish
-// in between, and be reported first.
+// The lock is held across the changes to `call` and to done_. Otherwise, the next operation on the
+// same file could finish between them, and be reported first.
 void PosixDisk::finish(Call& call, DiskStatus status, bool tell) {
   bool more = false;
   {

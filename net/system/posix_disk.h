@@ -78,9 +78,9 @@ class PosixDisk final : public Disk, private Watcher {
   // Calls DiskClient::on_disk_done() for every completed operation. Returns false if there were
   // none.
   //
-  // Call this after every step of the node that may have written something, because small writes
-  // complete without waking the event loop. For operations that a worker thread completes, the
-  // event loop calls this function automatically.
+  // When a worker thread completes an operation, the event loop wakes up and calls this function
+  // automatically. Small writes do not wake the event loop. So call this function yourself after
+  // every step of the node that may have written something.
   // REQUIRES: not called within DiskClient::on_disk_done().
   bool deliver();
 
@@ -93,18 +93,21 @@ class PosixDisk final : public Disk, private Watcher {
   // PosixDisk expects a short sync if the last sync was for the same file, at most 64 KiB were
   // written to the file since then, and there are no other unfinished operations.
   void hold_syncs() { holds_syncs_ = true; }
-  // Returns true if a sync is being held back (see hold_syncs()).
+  // Returns true if a sync is waiting for the caller to choose the thread that executes it (see
+  // hold_syncs()).
   bool has_held_sync() const { return held_ != nullptr; }
-  // Lets a worker thread execute the sync that is being held back.
+  // Passes the sync that is waiting because of hold_syncs() to a worker thread, which executes it.
   // REQUIRES: has_held_sync().
   void release_sync();
-  // Executes the sync that is being held back (see hold_syncs()) on the calling thread, and blocks
-  // until it is done. The next deliver() reports its completion. Returns false if the sync took so
-  // long that another thread has taken over the event loop.
+  // Executes the postponed sync on the calling thread instead of a worker thread (see
+  // hold_syncs()). Blocks until the sync is done. The next deliver() reports its completion.
+  //
+  // Returns false if the sync took so long that another thread has taken over the event loop.
   // REQUIRES: has_held_sync() and threads.may_block(). The calling thread runs the event loop.
   bool sync_here(LoopThreads& threads);
-  // Returns true if the caller must call deliver(). This is the case after an operation has
-  // completed on the event loop's own thread, because such an operation does not wake the loop.
+  // Returns true if a disk operation has completed on the event loop's own thread. Such an
+  // operation does not wake the loop, so the caller must call deliver() to have the completion
+  // reported.
   bool has_news() const { return has_news_; }
 
   // The number of operations whose completion was not reported yet.
@@ -184,7 +187,8 @@ class PosixDisk final : public Disk, private Watcher {
   std::string synced_file_;    // the file of the last sync
   size_t unsynced_bytes_ = 0;  // how many bytes were written to synced_file_ since its last sync
   bool has_news_ = false;      // the return value of has_news()
-  // The operations that deliver() is reporting. The vector is kept here to reuse its memory.
+  // The completed disk operations whose results deliver() is passing to the DiskClient. This is a
+  // member and not a local variable, so that its memory is reused.
   std::vector<Done> delivering_;
   std::vector<std::thread> workers_;
 };

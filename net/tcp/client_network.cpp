@@ -50,8 +50,8 @@ size_t ClientNetwork::index_of(NodeId node) const {
 // Returns the link to the node `to`, and starts to connect if necessary. Returns null if it cannot
 // connect now. The caller must then drop its message.
 //
-// After a failure, the result stays null until the next flush(). flush() will tell the owner that
-// none of its requests reached the node, and this must still be true by then.
+// After a failure, keeps returning null until the next flush(). That flush() will tell `owner_`
+// that no request has reached the node, so none may be sent in the meantime.
 ClientNetwork::Link* ClientNetwork::open_link(NodeId to) {
   Link& link = links_[index_of(to)];
   if (link.broken) return nullptr;

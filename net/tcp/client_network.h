@@ -31,12 +31,12 @@ class ClientNetworkOwner {
   virtual void on_response(NodeId from, const ClientResponse& response) = 0;
   // Called when the connection to `node` has broken or could not be opened. Requests that are still
   // waiting for this node will never be answered.
-  // - `why` explains the failure to the user. It is empty if the client has not tried to connect
-  //   again since the last failure.
-  // - `maybe_arrived` is true if the node may have executed some of these requests.
+  // - `why` explains the failure to the user. After a failure, the client pauses before it connects
+  //   again. A request during this pause causes another call, with an empty `why`.
+  // - `maybe_arrived` is true if the node may have executed some of the waiting requests.
   virtual void on_node_broken(NodeId node, const std::string& why, bool maybe_arrived) = 0;
-  // Called for every net frame (net/tcp/frame.h) that a node sends, except the answer to the
-  // handshake.
+  // Called when a node sends a NetMessage, such as its status or its answer to an administrator's
+  // command (see net/tcp/frame.h). Not called for the answer to the handshake.
   virtual void on_node_message(NodeId from, const net::NetMessage& message) {
     static_cast<void>(from), static_cast<void>(message);
   }
@@ -70,8 +70,8 @@ class ClientNetwork final : private ConnectionOwner {
   // Returns an empty string if the node has accepted the handshake.
   std::string describe(NodeId node) const;
   // Returns true if `node` has refused the last handshake for a lasting reason, such as a wrong
-  // cluster name or certificate. Once any node has accepted this client, the result is false for
-  // all nodes.
+  // cluster name or certificate. Always returns false once any node has accepted this client,
+  // because that shows that the client's settings are right.
   bool is_refused_by(NodeId node) const;
   // Returns the number of nodes for which is_refused_by() is true.
   size_t refusal_count() const;

@@ -16,8 +16,9 @@
 
 namespace tally {
 
-// Returns the origin of the client that is connected to `fd`. The origin is the client's IPv4
-// address, or the first half of its IPv6 address. Returns 0 if `fd` is not a connected TCP socket.
+// Returns the IP address of the client that is connected to `fd`. For IPv6, only the first half of
+// the address counts, because a computer can usually choose the second half freely. Returns 0 if
+// `fd` is not a connected TCP socket.
 Origin origin_of(int fd);
 
 class ClientSlots {
@@ -33,8 +34,8 @@ class ClientSlots {
     Holder* holder = nullptr;  // null: the connection has no slot
     std::list<uint64_t>::iterator position;
   };
-  // Says whether a new client can get a connection slot. If all slots are in use, another
-  // connection may have to be closed first. find_room() returns this.
+  // The result of find_room(). Says whether a new client may connect, and whether another
+  // connection must be closed first to stay within the limits.
   struct Room {
     bool found = false;
     // The connection that must be closed first to free its slot for the new client. nullopt: there
@@ -43,13 +44,13 @@ class ClientSlots {
   };
 
   // At most `count_max` connections are allowed, and at most `per_origin_max` of them from the same
-  // origin (client address). If `per_origin_max` is 0, one origin can use all free connections.
+  // origin (client address). If `per_origin_max` is 0, there is no limit per origin.
   ClientSlots(size_t count_max, size_t per_origin_max)
       : count_max_(count_max), per_origin_max_(per_origin_max) {}
 
   Room find_room(Origin origin) const;
-  // Gives a slot to a new connection, and stores it in `slot`. `connection` is the caller's id for
-  // the connection.
+  // Registers a new connection, so that it counts towards the limits on connections. `connection`
+  // is the caller's id for it. Fills in `slot`, which the caller keeps for touch() and leave().
   // REQUIRES: find_room(origin) has found room. If it named a connection to close, leave() was
   // called for that connection.
   void enter(uint64_t connection, Origin origin, Slot& slot);

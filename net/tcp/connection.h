@@ -38,8 +38,8 @@ class ConnectionOwner {
   // Called for each received frame of core/wire/codec.h. The owner may move the content of
   // `envelope` away. During this call, the owner may close the connection, but must not destroy it.
   virtual void on_frame(Connection& connection, Envelope& envelope) = 0;
-  // Called for each received net frame (net/tcp/frame.h). During this call, the owner may close the
-  // connection, but must not destroy it.
+  // Called for each NetMessage that arrives, such as a handshake or a status request (see
+  // net/tcp/frame.h). This function may close the connection, but must not destroy it.
   virtual void on_net_message(Connection& connection, const net::NetMessage& message) = 0;
   // Called when the connection could not be established, has failed, was closed by the other side,
   // or has received invalid data. Not called after close(). `why` is an error message for people.
@@ -55,9 +55,9 @@ struct TlsTarget {
 
 class Connection final : private Watcher {
  public:
-  // `loop` and `owner` must outlive the connection. If a frame for another Raft group than `group`
-  // arrives, the connection is closed. `tag` is a number by which the owner can recognise the
-  // connection.
+  // Creates a connection for the Raft group `group`. It closes if a message for a different group
+  // arrives. `tag` is a number by which the owner can recognise the connection. `loop` and `owner`
+  // must outlive the connection.
   Connection(Loop& loop, ConnectionOwner& owner, GroupId group, uint64_t tag);
   ~Connection() override;
 
@@ -87,10 +87,10 @@ class Connection final : private Watcher {
   // Sets the version of the frames (core/wire/codec.h) that this side sends. The other side may
   // send frames of this version or of older ones.
   void set_version(uint16_t version) { version_ = version; }
-  // From now on, accepts the frames of all groups of the cluster. The owner must then check
-  // frame_group_id() for each frame.
+  // From now on, accepts frames for any Raft group of the cluster, and not only for one. The
+  // ConnectionOwner must then call frame_group_id() to see which group each frame is for.
   void accept_all_groups() { accepts_all_groups_ = true; }
-  // Returns the group of the received frame.
+  // Returns the id of the Raft group to which the frame that has just arrived belongs.
   // REQUIRES: called within ConnectionOwner::on_frame().
   uint64_t frame_group_id() const { return frame_group_id_; }
   // Ignores everything that the other side sends from now on. This includes frames that have
@@ -105,8 +105,8 @@ class Connection final : private Watcher {
   // each address is a separate attempt.
   Time begun_at() const { return begun_at_; }
   uint64_t tag() const { return tag_; }
-  // The stream knows whether the connection uses TLS, and whose certificate the other side has
-  // presented.
+  // Returns the underlying stream. Ask it whether the connection uses TLS, and whose certificate
+  // the other side has presented.
   const Stream& stream() const { return stream_; }
   // If TLS was the reason why the connection has failed, returns what went wrong. Otherwise,
   // returns TlsTrouble::kNone.
@@ -121,8 +121,8 @@ class Connection final : private Watcher {
   // Returns the address of the other side, such as "127.0.0.1:41234".
   // REQUIRES: is_open().
   std::string address() const;
-  // Returns the IP address of the other side (for IPv6, only its network part), which is used for
-  // limits per address.
+  // Returns the IP address of the other side. For IPv6, returns only its network part. The node
+  // uses the result for limits such as the number of connections per address.
   // REQUIRES: the connection was established.
   Origin origin() const { return origin_; }
 
@@ -188,8 +188,8 @@ class Connection final : private Watcher {
   net::NetMessage message_;  // the last received net frame; kept here to reuse its memory
 };
 
-// Splits an address of the form "host:port" or "[IPv6 address]:port". Returns an empty string, or
-// an error message if `address` is not valid.
+// Splits an address of the form "host:port" or "[IPv6 address]:port". Returns an empty string on
+// success, and an error message if `address` is not valid.
 std::string parse_address(const std::string& address, std::string& host, std::string& port);
 
 // Starts to connect to `address`, and returns the non-blocking socket. On failure, returns -1 and
@@ -197,16 +197,15 @@ std::string parse_address(const std::string& address, std::string& host, std::st
 // name is looked up.
 int connect_to(const std::string& address, std::string& error);
 
-// Returns true if `address` cannot be reached from other computers, such as 127.0.0.1. Also returns
-// true for an invalid or unknown address, because nothing can listen there. May block for seconds
-// while it looks up a host name.
+// Returns true if other computers cannot reach a server at `address`. This holds for loopback
+// addresses such as 127.0.0.1, and also for addresses that are invalid or cannot be resolved. May
+// block for seconds while it looks up a host name.
 bool is_loopback(const std::string& address);
 // Returns a non-blocking socket that listens on `address`. On failure, returns -1 and sets `error`.
 int listen_on(const std::string& address, std::string& error);
 // Configures a TCP socket to send small messages without delay (TCP_NODELAY), and to detect a dead
 // connection with keep-alive packets. The connection is also closed if sent data is not
-// acknowledged within `unacknowledged_ms` milliseconds. 0 selects the system's default for this
-// time.
+// acknowledged within `unacknowledged_ms` milliseconds. Pass 0 to use the system's default timeout.
 void set_stream_options(int fd, int unacknowledged_ms);
 // Returns the local address of the socket `fd`, such as "127.0.0.1:41234".
 std::string local_address(int fd);

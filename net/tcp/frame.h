@@ -1,10 +1,11 @@
-// Net frames: messages between Tally programs that are not part of Raft, such as the handshake,
-// status requests and administrator commands. Raft messages and client requests use another kind of
-// frame (core/wire/codec.h). Both kinds are sent on the same connections.
+// Net frames carry the messages that are not part of Raft, such as the handshake, status requests
+// and administrator commands. Raft messages and client requests use another kind of frame
+// (core/wire/codec.h). Both kinds are sent on the same connections.
 //
 // A net frame consists of a header of 24 bytes and a NetMessage (net/tcp/net.proto). The header
-// contains the magic bytes "TLNT", a version, a zero, the payload size and a checksum. The receiver
-// recognises the kind of a frame by the magic bytes. net/README.md describes the format in detail.
+// contains the magic bytes "TLNT", a version, the payload size, some reserved bytes and a checksum.
+// The receiver recognises the kind of a frame by the magic bytes. net/README.md describes the
+// format in detail.
 #pragma once
 
 #include <cstddef>
@@ -25,8 +26,8 @@ inline constexpr size_t kNetPayloadBytesMax = size_t{64} << 10;
 // REQUIRES: the encoded message has at most kNetPayloadBytesMax bytes.
 void encode_net_frame(const net::NetMessage& message, std::string& out);
 
-// Returns true if `bytes` begins with the magic bytes of a net frame. If fewer than four bytes have
-// arrived, returns true if these bytes match.
+// Returns true if `bytes` begins with "TLNT", which marks the frames that are not Raft messages or
+// client requests. If fewer than four bytes have arrived, a prefix such as "TL" is enough.
 bool is_net_frame(std::string_view bytes);
 
 // Decodes the net frame at the beginning of `bytes`. If it returns kOk, `out` is the message, and

@@ -25,7 +25,8 @@ class FrontEnd {
 
   // Returns the latest time at which the next step of the node must begin.
   virtual Time deadline() const = 0;
-  // Handles all timeouts that are due, and passes the requests of the clients to the node.
+  // Passes the clients' requests to the node. Also handles this front end's timeouts that have
+  // expired by `now`.
   virtual void submit(Time now) = 0;
   // Processes the answers that the node has given since the last call, and sends the replies to the
   // clients. Returns how many connections had something to send.

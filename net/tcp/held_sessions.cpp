@@ -5,9 +5,9 @@
 namespace tally {
 namespace {
 
-// When an IP address reaches its limit of sessions, the node checks whether some of them have
-// expired. One check takes about a millisecond, so the node waits at least this long before it
-// checks the same address again.
+// The minimum time between two checks for expired sessions of the same IP address. The node makes
+// this check when the address has reached its limit of sessions. Each check takes about a
+// millisecond, which is too slow to repeat for every request.
 constexpr Duration kCountInterval = std::chrono::seconds(1);
 constexpr size_t kSlack = 1024;
 

@@ -38,11 +38,12 @@ class HeldSessions {
   // message if it may not. Otherwise, returns an empty string, and the caller must later report the
   // result of the attempt with answer().
   std::string ask(Origin origin, Time now);
-  // Must be called when a request to open a session has ended. `session` is the log entry that
-  // opened the session, or 0 if no session was opened.
+  // Must be called when a request to open a session has ended. `session` is the id of the new
+  // session, which is the index of the log entry that opened it. Pass 0 if no session was opened.
   void answer(Origin origin, LogIndex session);
 
-  // The number of sessions that were refused because of the limit.
+  // How many requests for a new session were refused because the client's IP address already had
+  // too many sessions.
   uint64_t refused_count() const { return refused_count_; }
 
  private:

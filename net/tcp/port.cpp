@@ -10,33 +10,36 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// Limits how many new connections may be waiting for their handshake. The limit is this number plus
-// the number of clients for which the node still has room, so that many clients can connect at
-// once. Above the limit, the oldest waiting connection is closed.
+// This many new connections may always be waiting for their handshake. One more may wait for each
+// client for which the node still has room, so that many clients can connect at once. If even more
+// are waiting, the oldest one is closed.
 constexpr size_t kStrangersMin = 128;
 // A new connection has at least this much time to send its handshake, before the node may close it
 // to make room for others. This is enough for real clients, because they send their handshake
 // immediately.
 constexpr Duration kStrangerTimeMin = milliseconds(20);
-// The node stops accepting connections for this long if too many are waiting for their handshake,
-// and none of them is old enough to be closed (see kStrangerTimeMin).
+// How long the node stops accepting connections when too many new ones have yet to send their
+// handshake. It pauses only if it cannot close one of them instead, because all are younger than
+// kStrangerTimeMin.
 constexpr Duration kRoomRetry = milliseconds(10);
 // In one iteration of the event loop, the node reads about this many bytes from all clients
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
 // Raft's heartbeats.
 constexpr size_t kClientsReadBytes = size_t{1} << 20;
-// In each iteration of the event loop, the node may always read this many bytes from a client. With
-// very many clients, an equal share of kClientsReadBytes would be too small.
+// The minimum for one client's share of kClientsReadBytes, the bytes that the node reads per
+// iteration of the event loop. Without a minimum, the shares would become too small when there are
+// very many clients.
 constexpr size_t kClientReadBytesMin = size_t{4} << 10;
-// If a peer has more open connections to this node than this, the oldest one is closed. A peer uses
-// only two connections, so the others have probably failed without this node noticing it.
+// The maximum number of open connections from one peer. Above this limit, the oldest one is closed.
+// A peer uses only two connections, so the others have probably failed without this node noticing
+// it.
 constexpr size_t kConnectionsPerMemberMax = 8;
-// When the unread answers of all clients together use too much memory, the node disconnects clients
-// that have more than this many unread bytes.
+// The node queues the answers that a client has not read yet. If the queues of all clients together
+// use too much memory, it disconnects clients whose queue holds more than this many bytes.
 constexpr size_t kLeftBytesMin = size_t{64} << 10;
 
-// Each Connection object has a number as its tag. This bit is set in the tags of the connections
-// that this node has opened to its peers.
+// Each Connection is identified by a number, its tag. This bit of the tag is set if this node has
+// opened the connection, and clear if it has accepted it.
 constexpr uint64_t kOutboundTag = uint64_t{1} << 63;
 
 bool is_outbound(const Connection& connection) { return (connection.tag() & kOutboundTag) != 0; }
@@ -144,16 +147,16 @@ void Port::drop_doomed() {
   doomed_.clear();
 }
 
-// Disconnects the client if it has too many unread answers. If the unread answers of all clients
-// together use too much memory, a lower limit applies.
+// Disconnects a client that reads too slowly, so that too many bytes of answers are queued for it.
+// The limit for each client is lower while the queues of all clients together use too much memory.
 void Port::account(Inbound& inbound) {
   const size_t left = inbound.connection->queued_bytes();
   left_bytes_ += left - inbound.left_bytes;
   inbound.left_bytes = left;
   if (left_bytes_ > config_.all_clients_queue_bytes_max) {
-    // The total size of all unread answers seems to be over the limit. But the total may be out of
-    // date, because clients may have read answers in the meantime. Add it up again before
-    // disconnecting anybody.
+    // The answers that clients have not read yet seem to use more memory than allowed. But
+    // left_bytes_ may be out of date, because clients may have read some answers in the meantime.
+    // Compute it again before disconnecting anybody.
     left_bytes_ = 0;
     for (auto& [endpoint, each] : inbound_) {
       each.left_bytes = each.connection->queued_bytes();
@@ -260,9 +263,9 @@ void Port::accept(int fd) {
   if (!has_room_for_stranger(now)) listener_.pause(kRoomRetry);
 }
 
-// Returns true if the node can accept another connection. This is the case if the number of
-// connections that are waiting for their handshake is below its limit, or if the oldest of them has
-// waited long enough to be closed.
+// Returns true if the node can accept another connection. Only a limited number of connections may
+// wait for their handshake. At this limit, there is room only if the oldest of them has waited for
+// kStrangerTimeMin, so that the node may close it.
 bool Port::has_room_for_stranger(Time now) const {
   if (strangers_.size() < kStrangersMin + slots_.free_count()) return true;
   return now >= inbound_.at(*strangers_.begin()).greet_by - kHandshakeTimeout + kStrangerTimeMin;
@@ -287,8 +290,9 @@ bool Port::find_slot(Inbound& inbound) {
 // Closes the oldest connection from the peer `member` if the peer has too many. Connections pile up
 // when they fail without this node noticing it.
 //
-// Connections that the group `group_id` has not accepted are left alone. Otherwise, an attacker who
-// got into one group could disconnect the other groups.
+// Several Raft groups can share this port. Only the connections that the group `group_id` uses are
+// counted or closed. Otherwise, an attacker in one group could open many connections to get those
+// of other groups closed.
 void Port::limit_member(NodeId member, uint64_t group_id) {
   size_t count = 0;
   Inbound* oldest = nullptr;
@@ -352,8 +356,9 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
   const NodeId peer(hello.node_id());
   Verdict verdict{net::REFUSAL_CERTIFICATE, certificate_error(stream, hello)};
   if (verdict.error.empty()) verdict = judge(hello);
-  // Tell the group whether the peer's handshake was accepted. Do not report a node of another
-  // cluster or group, because it may have the same id as a real peer and be mistaken for it.
+  // Report the result of the handshake to this node's code for the peer's Raft group. Report
+  // nothing if the connecting node belongs to another cluster or to an unknown group. Such a node
+  // may have the same id as a real peer, and would be mistaken for that peer.
   if (peer != kNoNode && hello.cluster_id() == cluster_id_ && users_.contains(group_id)) {
     users_.at(group_id)->on_judged(peer, verdict);
   }
@@ -371,9 +376,10 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
       .was_added = hello.was_added(),
       .permission = stream.has_tls() ? stream.identity()->permission : Permission::kAdminister};
   if (peer == kNoNode && !find_slot(inbound)) {
-    // The node has no room for another client. Keep the connection until its first message, so that
-    // an administrator can still send one command. An ordinary client (`has_requests`) is refused
-    // at once, because it sends nothing until its Hello is answered.
+    // The node has reached its limit of clients. An administrator must still be able to send one
+    // command, so keep the connection until its next message. But refuse an ordinary client
+    // (`has_requests`) at once: it waits for the answer to its handshake, so no next message would
+    // come.
     inbound.without_slot = true;
     if (hello.has_requests()) refuse_without_slot(inbound, group_id);
     return;
@@ -392,7 +398,7 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
   }
 }
 
-// Tells the other side that the group has accepted its handshake.
+// Tells the sender of a handshake that this node has accepted it for the Raft group `group_id`.
 void Port::greet(Inbound& inbound, uint64_t group_id) {
   net::NetMessage message;
   *message.mutable_hello_reply() = users_.at(group_id)->greeting(inbound.senders.at(group_id));
@@ -409,9 +415,9 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
-  // A shared connection has one handshake for each group, and only this one was refused. Keep the
-  // connection open if another group has accepted its handshake or may still do so. on_time()
-  // closes the connection if no group accepts it in time.
+  // Several Raft groups can share a connection, each with its own handshake. Only the handshake for
+  // `group_id` was refused, so keep the connection open if another group has accepted its handshake
+  // or may still do so. If none does so in time, on_time() closes the connection.
   const bool may_get_more = !inbound.greeted && ++inbound.refused_count < kGroupsMax;
   if (inbound.is_shared && (!inbound.senders.empty() || may_get_more)) return;
   inbound.last_words = true;
@@ -456,8 +462,9 @@ void Port::on_net_message(Connection& connection, const net::NetMessage& message
   Inbound& inbound = inbound_.at(connection.tag());
   slots_.touch(inbound.slot);
   if (inbound.without_slot) {
-    // The node has no room for this client. Answer just this one message and then disconnect, so
-    // that an administrator can still reach a full node.
+    // The node already has as many clients as it allows. Answer just this one message and then
+    // disconnect. One message is enough for an administrator to ask for the status or to give a
+    // command.
     greet(inbound, inbound.senders.begin()->first);
     inbound.last_words = true;
     connection.stop_reading();
@@ -490,9 +497,9 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   slots_.touch(inbound.slot);
   const auto found = inbound.senders.find(group_id);
   const bool is_accepted = found != inbound.senders.end();
-  // Drop the message if its group has not accepted this peer. Keep the connection open, because
-  // other groups use it too. The peer may simply not know yet that this group needs a new
-  // handshake.
+  // Drop the message if its group has not accepted a handshake from this peer. The peer may have
+  // done nothing wrong: the group may have cancelled an earlier handshake, and the peer may not
+  // know yet. Keep the connection open, because other groups use it too.
   if (!is_accepted && inbound.greeted && inbound.is_shared) return;
   const bool request = std::holds_alternative<ClientRequest>(envelope.message);
   const bool fits =

@@ -30,8 +30,9 @@ inline constexpr size_t kGroupsMax = 256;
 // A new connection is closed if no handshake was accepted on it within this time.
 inline constexpr Duration kHandshakeTimeout = std::chrono::seconds(1);
 
-// The maximum size of a frame before the handshake is complete. After the handshake, peers may send
-// larger frames, and each group decides how large the frames of its clients may be.
+// The maximum size of a message, including its frame header, before the handshake is complete.
+// After the handshake, peers may send larger messages, and each Raft group sets its own limit for
+// its clients.
 inline constexpr size_t kSmallFrameBytesMax = kFrameHeaderBytes + 4096;
 
 struct PortConfig {
@@ -51,8 +52,8 @@ struct PortConfig {
   size_t address_connection_count_max = 0;
   // A client is disconnected if its unread answers have more bytes than this.
   size_t client_queue_bytes_max = size_t{4} << 20;
-  // If the unread answers of all clients together have more bytes than this, clients with more than
-  // 64 KiB of unread answers are disconnected.
+  // The limit on the total size of the answers that clients have not read yet. Above this limit,
+  // clients with more than 64 KiB of unread answers are disconnected.
   size_t all_clients_queue_bytes_max = size_t{256} << 20;
 };
 
@@ -63,15 +64,15 @@ struct PortCounts {
   uint64_t peer_writes = 0;    // writes to the sockets of peers; one write can carry many messages
 };
 
-// The interface through which a port passes messages and events to one Raft group. Several groups
-// can share a port.
+// The interface through which one Raft group receives messages and events from the class Port. A
+// Port manages the TCP connections of the process, and several groups can share it.
 class PortUser {
  public:
   // Says which of the two connections to a peer is meant. kControl carries small messages such as
   // heartbeats. kBulk carries log entries, snapshots and forwarded requests.
   enum Lane : size_t { kControl, kBulk, kLaneCount };
-  // The destination of a connection to a peer. Groups with the same destination share one
-  // connection.
+  // The destination of a connection to a peer. If several Raft groups in this process send to the
+  // same destination, they share one connection.
   struct Route {
     NodeId peer;
     Lane lane = kControl;
@@ -87,7 +88,8 @@ class PortUser {
     std::set<uint64_t> groups;  // the ids of the groups that use the connection
     bool greeted = false;       // the handshake of at least one group has succeeded
   };
-  // A peer or client that has connected to this node, and whose handshake the group has accepted.
+  // A peer or client that has connected to this node, and has completed a handshake for one of the
+  // node's Raft groups.
   struct Sender {
     const Connection* connection = nullptr;
     NodeId peer;  // kNoNode: the sender is a client
@@ -98,8 +100,8 @@ class PortUser {
     bool was_added = false;
     Permission permission = Permission::kNone;
   };
-  // The decision whether to accept a handshake. If it is refused, `error` is a message for this
-  // node's text log. Otherwise, `error` is empty.
+  // The decision whether to accept a handshake. If the handshake is refused, `error` gives the
+  // reason, for this node's diagnostic log. Otherwise, `error` is empty.
   struct Verdict {
     net::Refusal refusal = net::REFUSAL_NONE;
     std::string error;
@@ -108,14 +110,17 @@ class PortUser {
 
   virtual ~PortUser() = default;
 
-  // Decides whether to accept the handshake of another node. The port has already checked the
-  // certificate, the version and the names.
+  // Decides whether to accept the handshake of another node. The caller has already checked that
+  // node's certificate and protocol version, and that it asks for the right cluster, group and
+  // node.
   virtual Verdict judge(const net::Hello& hello) = 0;
-  // Called when the handshake of the node `id` was accepted or refused, by the port or by judge().
+  // Reports whether the handshake of the node `id` was accepted or refused. It is called both when
+  // judge() has decided, and when the port has refused the handshake without asking judge().
   virtual void on_judged(NodeId id, const Verdict& verdict) = 0;
-  // Returns the message that accepts the handshake of a node or client.
+  // Returns the reply to send to a node or client whose handshake was accepted.
   virtual net::HelloReply greeting(const Sender& sender) const = 0;
-  // Called for each message of a peer, and for each request of a client.
+  // Called for each message that arrives from another node, and for each request that arrives from
+  // a client.
   virtual void on_frame(const Sender& sender, Envelope& envelope) = 0;
   // Called for each NetMessage after the handshake, such as a status request or an administrator's
   // command. If the function fills in `reply`, the port sends it. If the function returns false,
@@ -127,8 +132,9 @@ class PortUser {
   // Returns the size of the largest frame that a client of this group may send.
   virtual size_t client_frame_bytes_max() const = 0;
 
-  // These functions are called when a connection that the group has requested with Port::join() is
-  // established, receives a message, or breaks. After it breaks, the group must call Port::leave().
+  // These functions report on an outgoing connection that was requested with Port::join(): it has
+  // been established, has received a message, or has broken. After it has broken, you must call
+  // Port::leave().
   virtual void on_outbound_connected(Outbound& outbound) = 0;
   virtual void on_outbound_message(Outbound& outbound, const net::NetMessage& message) = 0;
   virtual void on_outbound_broken(Outbound& outbound, const std::string& why) = 0;
@@ -145,7 +151,7 @@ class Port final : private ConnectionOwner {
   // must outlive the port.
   Port(Loop& loop, Loop& clients_loop, const PortConfig& config, OnEvent on_event);
 
-  // From now on, passes the messages for this group to `user`.
+  // Registers `user` as the receiver of all messages that arrive for the Raft group `group_id`.
   // REQUIRES: there is no connection yet.
   void add_group(uint64_t group_id, PortUser& user);
   // Starts listening. Returns an empty string on success, and otherwise an error message.
@@ -156,32 +162,38 @@ class Port final : private ConnectionOwner {
   void on_time(Time now);
   Time deadline() const;
   // Sends all queued messages. Must be called once in every iteration of the event loop. Returns
-  // how many incoming connections, from clients or peers, had something to send.
+  // the number of connections that had messages queued, counting only those that clients or peers
+  // have opened to this node.
   size_t flush();
 
-  // Returns the connection that the group `group_id` should use for `route`. Groups with the same
-  // route share one connection, so a new one is opened only if none exists yet. If opening it fails
-  // immediately, sets `error`.
+  // Returns the connection that the group `group_id` should use to reach the peer named in `route`.
+  // Groups that pass equal routes share one connection, so a new one is opened only if none exists
+  // yet. If opening it fails immediately, sets `error`.
   //
   // The result is valid until the group calls leave(). The group must call leave() even after an
   // error.
   Outbound& join(uint64_t group_id, const PortUser::Route& route, std::string& error);
-  // Ends a group's use of a connection. The connection is closed when the last group has left.
+  // Says that the Raft group `group_id` no longer needs the connection `outbound`. Several groups
+  // can share a connection, so it is closed only when none of them needs it.
   void leave(uint64_t group_id, Outbound& outbound);
-  // Queue a message of a group. If the connection is closed, the message is lost.
+  // These functions queue a message for sending, on behalf of the Raft group `group_id`. If the
+  // connection is closed, the message is lost.
   void send_to_peer(uint64_t group_id, Outbound& outbound, const Envelope& envelope);
   void send_to_peer(uint64_t group_id, Outbound& outbound, net::NetMessage message);
   void send_to_client(uint64_t group_id, const Envelope& envelope);
 
-  // Accepts no more messages from `peer` for this group, until the peer has made a new handshake.
+  // Stops accepting messages from `peer` for the Raft group `group_id`, until the peer has made a
+  // new handshake.
   void dismiss(uint64_t group_id, NodeId peer);
   // Returns true if `peer` has an open connection to this node.
   bool has_inbound(NodeId peer) const;
-  // Gives future TLS handshakes from a peer's IP address priority over those from unknown
-  // addresses. Call this when the peer has completed its handshake on `connection`. Does nothing if
-  // the connection does not use TLS, because the peer has then not proven who it is.
+  // Remembers the IP address of the peer on `connection`. Later TLS handshakes from this address
+  // then get priority over those from unknown addresses. Call this when the peer has completed its
+  // handshake. Does nothing if the connection does not use TLS, because the peer has then not
+  // proven who it is.
   void prefer(const Connection& connection);
-  // Returns a new endpoint number, which differs from those of all present and future clients.
+  // Returns a new Endpoint, the kind of number that identifies a client in messages. The number is
+  // unique: no present or future client connection gets the same one.
   Endpoint new_endpoint() { return Endpoint(next_endpoint_++); }
 
   // Returns true if this node has a certificate, but `connection` does not use TLS.
@@ -201,17 +213,17 @@ class Port final : private ConnectionOwner {
     std::unique_ptr<Connection> connection;
     bool greeted = false;  // a handshake was accepted
     NodeId peer;           // after the handshake: the peer; kNoNode if it is a client
-    // Who is at the other end of this connection. There is one entry for each group that has
-    // accepted a handshake on the connection. The key is the group's id.
+    // Who is at the other end of this connection, by the id of the Raft group. Several groups can
+    // share one connection. Each group gets an entry here when it accepts a handshake.
     std::map<uint64_t, Sender> senders;
     bool is_shared = false;    // the other side is a node with several groups
     size_t refused_count = 0;  // how many handshakes were refused
     Time greet_by;             // close the connection if the handshake is not complete by this time
     ClientSlots::Slot
         slot;  // the connection slot of a client (see net/tcp/client_slots.h); peers have none
-    // True if this client connected when the node had no room for more clients. The node closes the
-    // connection after the client's first message. It still answers a status request or an
-    // administrator's command, so that an administrator can reach a full node.
+    // True if this client connected when the node had no room for more clients. Such a client may
+    // send only one status request or administrative command, so that an administrator can still
+    // reach a full node. The node answers it, and then closes the connection.
     bool without_slot = false;
     bool dirty = false;       // flush() must process this connection (see dirty_)
     size_t left_bytes = 0;    // how many bytes the last flush() could not send
@@ -249,8 +261,8 @@ class Port final : private ConnectionOwner {
   const OnEvent on_event_;
   Listener listener_;
   std::map<uint64_t, PortUser*> users_;  // the key is the id of the group
-  // The connections that this node has opened, stored under their Connection::tag(). flush()
-  // removes those that no group uses any more.
+  // The connections that this node has opened. The key is Connection::tag(). Several Raft groups
+  // can share a connection, and flush() removes it when none of them uses it any more.
   std::map<uint64_t, Outbound> outbound_;
   // All connections that peers and clients have opened to this node. The key is the endpoint number
   // that this node has assigned to the connection.

@@ -207,9 +207,9 @@ void Transport::set_members(MemberList list) {
   update_peers();
 }
 
-// Returns the nodes to accept as peers in addition to `in_log`, the members according to this
-// node's log:
-// - The members in the file NODE, because this node may have lost its log.
+// `in_log` lists the members according to this node's log. Returns further nodes that must be
+// accepted as peers:
+// - The members that are saved in the file named NODE, because this node may have lost its log.
 // - The nodes in --peers, if this node is still joining the group. Until it has caught up, its log
 //   shows only old members, who may all have left.
 MemberList Transport::members_outside_log(const MemberList& in_log) const {
@@ -223,8 +223,9 @@ MemberList Transport::members_outside_log(const MemberList& in_log) const {
   return list;
 }
 
-// Called when the lists of members have changed. Closes the connections of all peers that are in
-// none of the lists any more, or that have another address now.
+// Called when the members of the group have changed, according to this node's own list or a list
+// that a peer has reported. Closes the connections to peers that are in none of these lists any
+// more, or whose address has changed.
 void Transport::update_peers() {
   const std::vector<Member>& members = lists_.own().members;
   for (Peer& peer : peers_) {
@@ -242,7 +243,8 @@ void Transport::update_peers() {
   }
 }
 
-// Reads the members of the group from a HelloReply or LogProgress message of the node `from`.
+// Records which group members the node `from` reports in its HelloReply or LogProgress message.
+// Then updates this node's list of peers.
 template <class NetMessage>
 void Transport::hear_of_members(NodeId from, const NetMessage& message) {
   MemberList list{.index = LogIndex(message.members_index()), .members = {}};
@@ -264,8 +266,8 @@ void Transport::tell_members(NetMessage& message) const {
   message.set_members_index(own.index.value());
   if (own.index == LogIndex(0)) return;
   for (const Member& member : own.members) {
-    // Leave out the remaining members if the message is full. This happens only with forged log
-    // entries, which can contain more members than fit into one message.
+    // If the message is full, leave out the remaining members of the group. A genuine list of
+    // members always fits. Only a list from a forged log entry can be too long.
     if (message.members_size() == static_cast<int>(MemberLists::kReportedMax)) break;
     *message.add_members() = to_message(member);
   }
@@ -292,10 +294,11 @@ Transport::Peer* Transport::find_peer(NodeId id) {
 }
 
 // Returns true if `peer` may connect with the data directory `directory_id`. `was_added` is true if
-// the peer joined the group later.
+// the peer joined after the group was founded.
 //
-// The peer is accepted if the file NODE allows it, or if any known list of members contains it. So
-// a false list from another node cannot lock out a real peer (see core/raft/member_lists.h).
+// It is enough that one source allows the peer: this node's own records in the file NODE, or any
+// known list of members. So if another node sends a false list, it cannot lock out a real peer (see
+// core/raft/member_lists.h).
 bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
   return node_file_.accepts(peer, directory_id, was_added) || lists_.contains(peer, directory_id);
 }
@@ -313,9 +316,9 @@ void Transport::send(Envelope&& envelope) {
   // if it is still needed.
   if (peer == nullptr) return;
   Link& link = peer->lanes[is_bulk(envelope.message) ? kBulk : kControl];
-  // Send nothing until both connections to the peer are ready. Otherwise, a leader's heartbeat
-  // could get through on the first connection, and the follower would begin to forward requests.
-  // The leader could not answer them, because answers use the second connection.
+  // Each peer has two connections, kControl and kBulk. Send nothing until both are ready.
+  // Otherwise, a leader's heartbeat could get through on kControl, and the follower would begin to
+  // forward requests. The leader could not answer them, because those answers need kBulk.
   const bool ready = peer->lanes[kControl].ready && peer->lanes[kBulk].ready;
   if (!ready || link.outbound->connection->queued_bytes() > config_.peer_queue_bytes_max) {
     ++peer->dropped_count;
@@ -417,8 +420,9 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
 // A DNS lookup can be slow, so it gets kLookupTimeout instead. It gets unlimited time if the peer
 // has no other address to try.
 Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
-  // Do not time out once the peer has accepted any group's handshake on this shared connection. The
-  // connection works, and this group's handshake may just be queued behind large messages.
+  // Several Raft groups may share this connection. Once the peer has accepted the handshake of any
+  // of them, the connection works, so do not time out. This group's handshake may just be queued
+  // behind large messages.
   if (link.ready || link.outbound->greeted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
     return addresses_of(peer).size() == 1 ? kNever
@@ -427,8 +431,8 @@ Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
   return link.outbound->connection->begun_at() + kHandshakeTimeout;
 }
 
-// Called when `peer` has connected to this node, so that the peer is certainly running. Makes this
-// node connect to the peer immediately, without waiting for the next scheduled attempt.
+// Makes this node open its own connections to `peer` now, instead of waiting for the next scheduled
+// attempt. Called when the peer has connected to this node, which shows that the peer is running.
 void Transport::connect_soon(Peer& peer) {
   for (Link& link : peer.lanes) link.retry_at = std::min(link.retry_at, now_);
 }
@@ -442,13 +446,13 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   may_be_known_ |= std::exchange(link.asked, false);
   // The time between the attempts doubles with each failure (exponential backoff).
   const uint64_t doublings = std::min<uint64_t>(link.failure_count, 10);
-  // Count the failed attempt, so that the next attempt uses the peer's next address. Do not count
-  // it if this node will first try the same address again without TLS.
+  // A peer can have several addresses, and increasing failure_count selects the next one. Do not
+  // increase it if TLS has just failed and this node will retry the same address without TLS.
   if (!was_ready && !link.plain_next) ++link.failure_count;
   const Duration interval = std::min(kRetryMin * (int64_t{1} << doublings), kRetryMax);
-  // Round the time of the next attempt up to a multiple of `interval`, so that all groups in this
-  // process retry together and share one connection attempt. Each node shifts these times by its
-  // own random offset, so that not all nodes contact a returning peer at once.
+  // Round the time of the next connection attempt up to a multiple of `interval`. All Raft groups
+  // in this process then retry at the same moment, and can share one attempt. Each node shifts
+  // these times by its own random offset, so that not all nodes contact a returning peer at once.
   const uint64_t bits = draw(port_.config().seed, peer.id.value());
   const Duration offset(
       static_cast<int64_t>(scale(bits, static_cast<uint64_t>(kRetryMax.count()))));
@@ -465,8 +469,9 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   report_if_gone(peer.id);
 }
 
-// Calls on_peer_gone() if the process of the peer seems to have ended. The same failure can be
-// reported more than once.
+// Calls on_peer_gone() if the process of the peer seems to have ended. This function does not
+// remember what it has reported, so on_peer_gone() must tolerate repeated calls for the same
+// failure.
 void Transport::report_if_gone(NodeId id) {
   const Peer* peer = find_peer(id);
   if (peer == nullptr) return;
@@ -521,9 +526,9 @@ void Transport::on_outbound_broken(Outbound& outbound, const std::string& why) {
   const TlsTrouble trouble = outbound.connection->tls_trouble();
   link.plain_next = port_.config().allows_plain && trouble != TlsTrouble::kNone;
   if (trouble != TlsTrouble::kNone) link.certificate_failed = trouble == TlsTrouble::kCertificate;
-  // If a certificate was rejected, the peer never received this node's Hello, and so has not
-  // learned the id of its data directory. Clear `asked`, so that may_be_known() ignores this
-  // attempt.
+  // If a certificate was rejected, the peer never received this node's Hello. So the peer cannot
+  // have stored the id of this node's data directory. Clear `asked`, or may_be_known() would report
+  // that the peer may have this id.
   if (trouble == TlsTrouble::kCertificate) link.asked = false;
   fail_link(peer, link, why);
 }
@@ -532,8 +537,9 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   const uint64_t known = node_file_.peer_directory_id(peer.id);
   if (reply.refusal() != net::REFUSAL_NONE) {
     net::Refusal refusal = reply.refusal();
-    // REFUSAL_LEFT_BEHIND makes this node stop, so an impostor must not be able to send it. Believe
-    // it only if it contains the peer's real directory id. Otherwise, treat it as an ordinary
+    // REFUSAL_LEFT_BEHIND says that the group has continued without this node, and makes this node
+    // stop. An impostor could abuse this. So believe it only if the reply contains the id of the
+    // peer's data directory, which outsiders do not know. Otherwise, treat it as an ordinary
     // refusal.
     if (refusal == net::REFUSAL_LEFT_BEHIND && (known == 0 || reply.directory_id() != known)) {
       refusal = net::REFUSAL_UNKNOWN_NODE;
@@ -624,8 +630,9 @@ std::string Transport::permission_error(const Sender& sender, NativeCommand comm
   return error;
 }
 
-// Returns the client's IP address, for the limits on sessions and idempotency keys per address.
-// Returns 0 for an administrator with a certificate, who is exempt from these limits.
+// Returns the client's IP address. Each address may use only a limited number of sessions and
+// idempotency keys. Returns 0 for an administrator with a certificate, who is exempt from these
+// limits.
 Origin Transport::limited_origin(const Sender& sender) {
   const Connection& connection = *sender.connection;
   const bool exempt = connection.stream().has_tls() && sender.permission == Permission::kAdminister;
@@ -652,9 +659,9 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
 
 // Handles the answer to a request to open a session, and ignores all other messages.
 //
-// A newly opened session is added to those of the client's IP address, whose number is limited. The
-// answer is then readdressed to the client, because begin_session() gave the request a temporary
-// sender.
+// If the session was opened, it counts towards the limit on sessions for the client's IP address.
+// To recognise the answer, begin_session() replaced the request's sender with a temporary id. This
+// function puts the real client back as the receiver.
 void Transport::end_session(Envelope& answer) {
   const auto opening = openings_.find(answer.to.value());
   const auto* response = std::get_if<ClientResponse>(&answer.message);
@@ -771,10 +778,10 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
 }
 
 void Transport::on_frame(const Sender& sender, Envelope& envelope) {
-  // Drop votes and acknowledgements from a node that is not in this node's list of members. For
-  // example, a new node 3 with an empty disk may have replaced the old node 3. Until this node
-  // learns of the change, Raft would mistake the new node's answers for the old node's (see
-  // core/raft/replaced.h).
+  // Drop votes and acknowledgements from a sender that is not in this node's list of members. A
+  // matching node id is not enough. For example, node 3 may have been replaced by a new node 3 with
+  // an empty disk, while the list still names the old one. Raft would then mistake the new node's
+  // answers for the old node's (see core/raft/replaced.h).
   const bool is_void = counts_for_quorum(envelope.message) &&
                        !lists_.is_listed(sender.peer, sender.directory_id, sender.was_added);
   if (is_void) return;
@@ -837,16 +844,16 @@ void Transport::add_status(net::Status& status) const {
   port_.add_status(status);
   for (const Peer& peer : peers_) {
     if (!peer.is_member) continue;
-    // Leave out the remaining peers if the message is full. This happens only with forged log
-    // entries, which can contain more members than fit into one message.
+    // Leave out the remaining peers if the status message is full. A real group never has that many
+    // members, but a forged log entry could list them.
     if (status.ByteSizeLong() > kNetPayloadBytesMax / 2) break;
     net::Status::Peer& out = *status.add_peers();
     out.set_id(peer.id.value());
     out.set_address(addresses_of(peer).front());
     out.set_connected(peer.lanes[kControl].ready && peer.lanes[kBulk].ready);
     out.set_error(peer.error);
-    // Report a refused handshake only if the peer is not connected. If the real peer is connected,
-    // the refused handshake must have come from an impostor.
+    // Report why this node has refused the peer's handshake, but only if the peer is not connected.
+    // If it is connected, the refused handshake must have come from an impostor.
     if (!out.connected()) out.set_refused_because(peer.refused_because);
     out.set_dropped_messages(peer.dropped_count);
     for (const Link& link : peer.lanes) {

@@ -60,12 +60,12 @@ void fill_in_addresses(std::vector<Member>& members, const std::vector<PeerAddre
 // empty string if there is no error, and otherwise an error message. The message begins with
 // `what`, such as "--cluster".
 std::string label_error(std::string_view what, std::string_view label);
-// Returns an error message that explains why a node has refused the handshake `hello`, and which
-// option to check. The refused program builds this text itself, because the node sends only the
-// code `refusal`, so that attackers learn nothing about the cluster.
+// Returns an error message that explains why a node has refused this program's handshake `hello`,
+// and which option to check. The node sends only the code `refusal` and no text, so that attackers
+// learn nothing about the cluster.
 std::string refusal_text(const net::Hello& hello, net::Refusal refusal);
-// Returns the command that error messages recommend for changing the members of `group`: "tallyctl
-// members" for the default group, and otherwise "tallyctl --group NAME members".
+// Returns the command that changes the members of `group`, for use in error messages. This is
+// "tallyctl members" for the default group, and otherwise "tallyctl --group NAME members".
 std::string members_command_text(std::string_view group);
 // Returns the remark "(if a node hosts several groups, only the subdirectory 'GROUP')". It follows
 // any advice to empty a data directory, so that the operator does not delete the data of other
@@ -84,7 +84,8 @@ struct TransportConfig {
   // Limits how many sessions the clients at one IP address may have open. The object must outlive
   // the transport. If null, there is no limit.
   HeldSessions* sessions = nullptr;
-  // The largest frame that a client may send. The default is enough for every increment.
+  // The largest message (frame) that a client may send, in bytes. The default is large enough for
+  // any request to increment a counter.
   size_t client_frame_bytes_max = kSmallFrameBytesMax;
   // If the send buffer of a connection to a peer has more bytes than this, further messages are
   // dropped.
@@ -124,9 +125,9 @@ class TransportOwner {
 
 class Transport final : public Network, private PortUser {
  public:
-  // Adds the group to `port`. The first call of on_time() starts to connect to the peers. All
-  // arguments except `config` must outlive the transport, and `port` must not be used after the
-  // transport was destroyed.
+  // Creates the transport for one Raft group, and registers it with the shared TCP port `port`. The
+  // first call of on_time() starts to connect to the peers. All arguments except `config` must
+  // outlive the transport, and `port` must not be used after the transport was destroyed.
   Transport(Port& port, const TransportConfig& config, NodeFile& node_file, TransportOwner& owner);
 
   // Replaces the list of the nodes in the group. The transport connects to new nodes, and closes
@@ -147,13 +148,13 @@ class Transport final : public Network, private PortUser {
   // Returns the next time at which on_time() must be called.
   Time deadline() const;
 
-  // Tells all peers how long this node's log is. `batch` is the number of the latest write to the
-  // log. The peers remember it, so that they can warn this node if it is ever restored from an old
-  // backup.
+  // Tells all peers `batch`, the number of the latest write to this node's log. The peers remember
+  // the number, so that they can warn this node that writes are missing if it is ever restored from
+  // an old backup.
   void tell_progress(uint64_t batch);
-  // Returns how many writes to this node's log its peers remember from tell_progress(), or 0 if
-  // they remember none. This reveals lost data: if a peer remembers 50 writes, but the log contains
-  // only 40, ten writes are missing.
+  // Returns how many writes this node has made to its log, according to its peers, or 0 if no peer
+  // knows. The peers learn this number through tell_progress(). It reveals lost data: if a peer
+  // remembers 50 writes, but the log contains only 40, ten writes are missing.
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.
@@ -161,12 +162,13 @@ class Transport final : public Network, private PortUser {
   // Returns true if this node has tried to connect to every peer, and each attempt has succeeded or
   // failed.
   bool has_tried_all() const;
-  // Returns how many peers have refused the last handshake of this node for a lasting reason, such
-  // as a wrong cluster name. Peers that only had too many connections are not counted.
+  // Returns how many peers have refused this node's last handshake for a lasting reason, such as a
+  // wrong cluster name. A refusal because the peer has too many connections is temporary, and is
+  // not counted.
   size_t refusing_count() const;
   // Returns true if a peer may have stored the id of this node's data directory. A peer stores the
-  // id when it accepts a handshake, so the result is true if any handshake was accepted or went
-  // unanswered.
+  // id when it accepts a handshake from this node. An unanswered handshake counts too, because the
+  // peer may have accepted it and only the answer was lost.
   bool may_be_known() const;
   // Returns the newest protocol version that all members of the group understand. The leader must
   // not write log entries that need a newer version. A member that this node has not reached yet is
@@ -180,18 +182,20 @@ class Transport final : public Network, private PortUser {
   std::string redis_address(NodeId node) const;
 
  private:
-  // This group's state for one of the two connections to a peer. The connection itself is shared by
-  // all groups of the process, but each group makes its own handshake on it.
+  // This Raft group's state for one connection to a peer. Each peer has two connections: one for
+  // small messages such as heartbeats, and one for bulk data. All groups in the process share these
+  // connections, but each group makes its own handshake on them.
   struct Link {
     Outbound* outbound = nullptr;  // null: the group is neither connected nor connecting
     bool was_refused = false;      // at the last attempt, no process listened at the address
     std::string address;           // the address of the last attempt to connect
-    // True if this node has sent its handshake and has no answer yet. The peer may already have
-    // accepted the handshake and stored this node's directory id (see may_be_known()).
+    // True if this node has sent its handshake and has no answer yet. may_be_known() needs this:
+    // even if no answer ever arrives, the peer may have accepted the handshake and stored the id of
+    // this node's data directory.
     bool asked = false;
     bool ready = false;  // the peer has accepted the handshake
-    // True if TLS has just failed, so that the next attempt to connect will be made without TLS.
-    // Never set unless connections without TLS are allowed.
+    // True if TLS has just failed and the next attempt to connect will be made without TLS. Always
+    // false if this node requires TLS.
     bool plain_next = false;
     // True if the last attempt to connect with TLS has failed because one side does not accept the
     // certificate of the other.
@@ -201,12 +205,14 @@ class Transport final : public Network, private PortUser {
   };
   struct Peer {
     NodeId id;
-    // False if the peer was removed from the group, so that this element of peers_ is free for
-    // reuse. The element is not erased, because a caller may still hold a reference to it.
+    // True while this element of peers_ is in use. When a peer is removed from the group, the flag
+    // is cleared and the element can be reused. The element is not erased, because a caller may
+    // still hold a reference to it.
     bool is_known = false;
     // True if the peer is in this node's own list of members. False if only other nodes say that it
-    // is a member. This node exchanges messages with such a peer, but trusts it less. For example,
-    // a refusal from such a peer cannot stop this node.
+    // is a member. In that case, this node still exchanges messages with the peer, but trusts it
+    // less. For example, a member can make this node shut down by refusing its handshake, but this
+    // peer cannot.
     bool is_member = false;
     Link lanes[kLaneCount];
     bool tried = false;    // an attempt to connect has succeeded or failed
@@ -285,10 +291,10 @@ class Transport final : public Network, private PortUser {
     Endpoint client;
     Origin origin;
   };
-  // The unanswered requests to open a session. begin_session() gives each request a unique
-  // temporary sender, which is the key here. The answer is addressed to that sender, so
-  // end_session() can find the request. Request ids would not work as keys, because two clients may
-  // use the same id.
+  // The unanswered requests to open a session. The key is a unique, made-up sender address, which
+  // begin_session() writes into the request in place of the client's. The answer comes back to that
+  // address, so end_session() can look up the request. Request ids would not work as keys, because
+  // two clients may use the same id.
   std::unordered_map<uint64_t, Opening> openings_;
   bool may_be_known_ = false;
   uint64_t known_batch_ = 0;

@@ -34,8 +34,8 @@ namespace tally {
 // Says to whom a certificate belongs: to a node, or to a client with certain permissions.
 struct TlsIdentity {
   NodeId node;  // kNoNode: the owner is a client
-  // What the owner is allowed to do as a client. kNone: the certificate is not valid for this
-  // cluster.
+  // What the certificate's owner is allowed to do as a client. kNone means that the certificate is
+  // not valid for this cluster.
   Permission permission = Permission::kNone;
 };
 
@@ -74,11 +74,12 @@ class TlsCredentials {
   void begin_turn() { handshake_times_ = {}; }
   bool has_handshake_time(Origin origin) const;
   void spend_handshake_time(Origin origin, Duration time);
-  // Called when another node has proven its identity. `origin` is its IP address.
+  // Remembers that the IP address `origin` belongs to another node, so that its handshakes need not
+  // wait behind those of clients. Call this when that node has proven its identity.
   void add_node_origin(Origin origin);
 
-  // Called when somebody has connected without TLS. An operator who moves a cluster to TLS needs to
-  // know when this has last happened.
+  // Records that somebody has connected without TLS. Before an operator makes TLS mandatory, the
+  // time of the last such connection shows whether anybody would be locked out.
   void see_plain(Time now) { last_plain_at_ = now; }
   std::optional<Time> last_plain_at() const { return last_plain_at_; }
 

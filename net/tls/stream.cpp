@@ -217,8 +217,8 @@ class Stream::Tls {
   std::string_view input_;   // received bytes that OpenSSL has not read yet; empty between calls
   std::string output_;       // encrypted bytes that are waiting to be sent
   size_t output_begin_ = 0;  // how many bytes of output_ were already sent
-  // The number of the caller's bytes that are waiting in output_ in encrypted form. send() returns
-  // this number once all of output_ has been sent.
+  // How many bytes of the caller's plain text were encrypted into output_. send() returns this
+  // number once all of output_ has been sent.
   size_t encrypted_bytes_ = 0;
   uint64_t key_bytes_ = 0;  // how many bytes were encrypted with the current key
   bool greeted_ = false;    // the handshake is complete

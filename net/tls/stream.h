@@ -3,7 +3,7 @@
 //
 // receive() and send() work like the system calls recv() and send(), and never block. With TLS,
 // they also decrypt and encrypt the data. receive() never leaves decrypted data behind in OpenSSL's
-// buffers, because epoll would not report that data.
+// buffers. epoll watches only the socket, so it would not wake the caller to read that data.
 #pragma once
 
 #include <sys/types.h>
@@ -18,13 +18,13 @@
 
 namespace tally {
 
-// Why a connection with TLS has failed before any data was received.
+// The reason why a TLS connection failed, if it did so before any data was received.
 enum class TlsTrouble : uint8_t {
   kNone,  // no failure, no TLS, or data was received before the failure
   // The TLS handshake was not completed, perhaps because the other side does not support TLS.
   kNoHandshake,
-  // One side has rejected the other's certificate. The other side has therefore processed none of
-  // this program's data.
+  // This program has rejected the peer's certificate, or the peer has rejected this program's. In
+  // both cases, the peer has processed none of the data that this program sent.
   kCertificate,
 };
 
@@ -35,9 +35,11 @@ class Stream {
   Stream(Stream&& other) noexcept;
   Stream& operator=(Stream&& other) noexcept;
 
-  // Allows the other side of an incoming connection to use TLS. The first byte that it sends shows
-  // whether it does. `origin` is its IP address. If `needs_certificate` is true, it must present a
-  // certificate when it uses TLS. `credentials` must outlive the stream.
+  // Lets the other end of an incoming connection use TLS. The first byte received shows whether it
+  // does.
+  // - `credentials` must outlive the stream.
+  // - `origin` is the IP address of the other end.
+  // - If `needs_certificate` is true, TLS is accepted only with a certificate.
   // REQUIRES: nothing was received yet.
   void accept_tls(TlsCredentials& credentials, Origin origin, bool needs_certificate = true) {
     credentials_ = &credentials;

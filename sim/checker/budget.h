@@ -28,8 +28,8 @@ class Budget {
   Budget(const Budget&) = delete;
   Budget& operator=(const Budget&) = delete;
 
-  // Takes `count` steps from the budget. Returns false if fewer steps are left. The budget is then
-  // used up, and the caller must give up.
+  // Takes `count` steps from the budget. If the budget has too few steps left, empties it and
+  // returns false. The caller must then give up.
   bool spend(uint64_t count = 1) {
     if (count > states_left_) {
       spent_count_ += states_left_;
@@ -73,8 +73,9 @@ class Budget {
     release(vector.capacity() * sizeof(T));
     vector = std::vector<T>();
   }
-  // Charges `bytes` of memory to the budget. Call this for memory that is allocated without
-  // make_room(). Returns false and charges nothing if the memory limit would be exceeded.
+  // Charges `bytes` of memory to the budget. Returns false and charges nothing if the memory limit
+  // would be exceeded. Do not call this for vectors that grow through make_room(), because they are
+  // charged automatically.
   bool hold(uint64_t bytes) {
     if (bytes > options_.memory_bytes - held_bytes_) {
       out_of_memory_ = true;
@@ -86,12 +87,12 @@ class Budget {
   void release(uint64_t bytes) { held_bytes_ -= bytes; }
   uint64_t bytes_max() const { return options_.memory_bytes; }
 
-  // Returns a phrase for messages that says which limit was reached last, for example "its budget
-  // of 50000000 states was spent".
+  // Describes the limit that the checker reached most recently, for example "its budget of 50000000
+  // states was spent". The text is meant to be part of a longer message.
   std::string what_ran_out() const;
 
-  // Records that the search has put `op_count` operations into order so far. This number is only
-  // used to report progress.
+  // Records that the checker has found a valid order for `op_count` of the history's operations so
+  // far. This number is only used to report progress.
   void settled(uint64_t op_count) { settled_count_ = std::max(settled_count_, op_count); }
   uint64_t reported_op_count() const { return reported_op_count_; }
 
@@ -109,8 +110,8 @@ class Budget {
   // search steps.
   bool out_of_memory_ = false;
   uint64_t settled_count_ = 0;
-  // The values that spent_count_ and settled_count_ had at the last progress report. The next
-  // report only contains what was added since then.
+  // The values that spent_count_ and settled_count_ had when the checker last reported its progress
+  // to the caller. The next report contains only the increase since then.
   uint64_t reported_count_ = 0;
   uint64_t reported_op_count_ = 0;
 };

@@ -27,9 +27,10 @@ struct Part {
   uint64_t states_visited = 0;
 };
 
-// Decides for each counter of a history whether the answers to the clients can be correct. The
-// class first judges the counters that need no search, because that is fast. If it finds a
-// violation there, it skips the slow searches for the other counters.
+// Decides for each counter of a history whether the answers to the clients can be correct. Some
+// counters can be judged quickly, while others need a slow search for a valid order of their
+// operations. The quick ones come first. If one of them shows a violation, the searches are
+// skipped.
 class Judge {
  public:
   Judge(const History& history, const CheckOptions& options, const ForEach& for_each)
@@ -60,9 +61,9 @@ class Judge {
     verify();
   }
 
-  // Tries to judge one counter with the fast algorithm, which needs no search. Returns false if it
-  // finds a violation. If the algorithm cannot handle the counter, the answer is kNotApplicable,
-  // and judge_by_search() takes over later.
+  // Tries to judge one counter with the fast algorithm, which needs no search. Returns false only
+  // if it finds a violation. If the algorithm cannot handle the counter, parts_[counter].answer is
+  // set to kNotApplicable, and judge_by_search() takes over later.
   //
   // The function writes only to parts_[counter], so several threads can judge different counters at
   // the same time.
@@ -96,19 +97,19 @@ class Judge {
     return part.answer != Answer::kViolation;
   }
 
-  // Tells the progress callback that all operations of this counter are done, so that the progress
-  // display can reach 100%. The search may already have reported some of them, so only the rest are
-  // reported here.
+  // Tells the progress callback that all operations of this counter have been checked, so that the
+  // progress display can reach 100%. Leaves out the operations that were already reported during
+  // the search, so that none is counted twice.
   void report_rest(size_t counter, const checker::Budget& budget) const {
     if (!options_.on_progress) return;
     const uint64_t op_count = grouping_.starts[counter + 1] - grouping_.starts[counter];
     options_.on_progress(op_count - std::min(op_count, budget.reported_op_count()), 0);
   }
 
-  // Combines the verdicts on `counters` into the overall verdict in result_. Returns false if one
-  // of them is a violation. The function stops at the first violation, because the counters after
-  // it may not have been checked. If there is no violation, result_ gets the explanation of the
-  // first undecided counter.
+  // Combines the verdicts on `counters` into the overall verdict in result_. Returns false at the
+  // first counter with a violation. Later counters are ignored, because the checker may have
+  // skipped them once it had found the violation. If there is no violation but some counters are
+  // undecided, result_ explains the first of these.
   bool sum_up(const std::vector<size_t>& counters) {
     for (size_t counter : counters) {
       Part& part = parts_[counter];
@@ -147,9 +148,9 @@ class Judge {
     CHECK(error.empty(), "the checker's own linearization is wrong: {}", error);
   }
 
-  // Fills in the statistics in result_. The length of the linearization tells how many unanswered
-  // operations took effect: if it has 12 operations, and the history has 10 answered ones, the
-  // other 2 were unanswered.
+  // Fills in the statistics in result_. The order of operations that the checker has found shows
+  // how many unanswered operations took effect. If this order has 12 operations, and the history
+  // has 10 answered ones, the other 2 were unanswered.
   void count() {
     result_.op_count = grouping_.answered_count + grouping_.unknown_count;
     if (result_.verdict == CheckResult::Verdict::kOk) {

@@ -51,24 +51,25 @@ struct CheckOptions {
   // REQUIRES: at least 1.
   size_t beam_width = 16;
   // An optional callback that the checker calls from time to time to report progress. Its arguments
-  // say what was done since the previous call: `op_count` operations were put in order, and
-  // `state_count` search steps were taken. The callback must be thread-safe if counters are judged
-  // in parallel.
+  // say what was done since the previous call: the checker has dealt with `op_count` more
+  // operations, and has taken `state_count` more search steps. The callback must be thread-safe if
+  // counters are checked in parallel.
   std::function<void(uint64_t op_count, uint64_t state_count)> on_progress = {};
 };
 
 struct CheckResult {
   enum class Verdict : uint8_t { kOk, kViolation, kUnknown };
   Verdict verdict = Verdict::kOk;
-  // The number of operations that the verdict takes into account. Failed operations are not
-  // included, because they had no effect and their answers say nothing about the counter.
+  // The number of operations that the verdict takes into account. Operations with the status
+  // kFailed are not included: they certainly had no effect, and their answers say nothing about the
+  // counter.
   uint64_t op_count = 0;
   // The number of unanswered operations that the checker assumed to have taken effect. They are
   // part of `linearization`. The number is 0 unless the verdict is kOk.
   uint64_t unknown_used_count = 0;
-  // The number of unanswered increments that the checker did not need to explain the answers. The
+  // How many unanswered increments are left over after the checker has explained all answers. The
   // more there are, the more easily a bug can go unnoticed. For example, if the cluster wrongly
-  // applies an increment by 1 twice, an unanswered increment by 1 can explain the extra 1.
+  // applies an increment by 1 twice, a left-over increment by 1 can explain the extra 1.
   uint64_t unknown_unspent_count = 0;
   uint64_t states_visited = 0;  // the number of search steps for all counters together
   // Explains why the verdict is not kOk. The text names the counter, the operations involved, and
@@ -76,10 +77,9 @@ struct CheckResult {
   std::string reason;
   // The operations that `reason` is about, as positions in the history.
   std::vector<size_t> culprits;
-  // True if the operations in `culprits` prove the violation on their own: their answers cannot all
-  // be correct, whatever the other operations returned. For example, two increments by 1 both
-  // returned 1, although the counter never falls. False if they only show where the violation
-  // became visible.
+  // True if the answers of the operations in `culprits` contradict each other, whatever the other
+  // operations returned. For example, two increments by 1 both returned 1, although the counter
+  // never falls. False if the culprits only show where the violation became visible.
   //
   // To be exact, it is true if the history is still a violation after two changes:
   // - All other increments are treated as unanswered.
@@ -94,9 +94,9 @@ struct CheckResult {
   std::vector<uint32_t> linearization;
 };
 
-// A function that does one of several numbered tasks, such as judging one counter. `number` says
-// which task to do, counted from 0. The function returns false if the later tasks can be skipped,
-// for example because it has found a violation.
+// A function that does one of several numbered tasks, such as checking the history of one counter.
+// `number` says which task to do, counted from 0. The function returns false if the later tasks can
+// be skipped, for example because it has found a wrong answer.
 using Task = std::function<bool(size_t number)>;
 // A function that runs task(0) to task(count - 1), and returns when they have all finished. It may
 // run them in any order and on any threads.

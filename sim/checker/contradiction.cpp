@@ -8,8 +8,9 @@
 namespace tally::sim::checker {
 namespace {
 
-// find() looks for a contradiction among at most this many operations. If there are more, it
-// returns an empty list at once, because the search would take too long.
+// The largest number of operations that find() searches for answers that contradict each other.
+// With more operations, the search would take too long, so find() gives up at once and returns an
+// empty list.
 constexpr size_t kConsideredMax = 1000;
 // The maximum number of search states that one call of find() may visit. This limits the call to
 // about a tenth of a second.
@@ -54,8 +55,9 @@ class ContradictionFinder {
   }
 
  private:
-  // Returns true if the answers to the operations in `kept` are enough to prove a violation. To
-  // find out, the function judges the history as if no other operation had received an answer.
+  // Returns true if the answers to the operations in `kept` are enough to prove that the history is
+  // not linearizable. To find out, the function checks the history as if no other operation had
+  // received an answer.
   // REQUIRES: `kept` is sorted.
   bool contradict(const std::vector<uint32_t>& kept) {
     if (kept.empty() || states_left_ == 0) return false;
@@ -79,9 +81,9 @@ class ContradictionFinder {
     return answer == Answer::kViolation;
   }
 
-  // Subtracts the cost of checking one history from states_left_, which limits the total work of
-  // find(). The cost grows with the size of the history and with the number of search steps. A step
-  // costs more if there are many unanswered increments, because they slow the search down.
+  // Subtracts the cost of checking one history from states_left_, the amount of work that find()
+  // may still do. The cost grows with the size of the history and with the number of search steps.
+  // A step costs more if there are many unanswered increments, because they slow the search down.
   void pay(const Budget& budget) {
     constexpr uint64_t kOpsPerState = 16;
     const uint64_t op_count = weaker_.completed.size() + weaker_.ambiguous.size();
@@ -91,8 +93,9 @@ class ContradictionFinder {
   }
 
   // Fills weaker_ with a version of the history in which only the operations in `kept` keep their
-  // answers. All other increments are treated as if their clients had received no answer. All other
-  // reads (gets) and rejected increments are left out.
+  // answers. Of the other operations:
+  // - successful increments are treated as if their clients had received no answer;
+  // - reads and rejected increments are left out, because they do not change the counter.
   void weaken(const std::vector<uint32_t>& kept) {
     weaker_.clear();
     weaker_.history = ops_.history;
@@ -113,8 +116,9 @@ class ContradictionFinder {
       weaker_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // Add the other increments as if they were unanswered. Skip those that were invoked after all
-    // operations in `kept` had returned, because they came too late to influence these operations.
+    // Copy the increments that are not in `kept` to weaker_, but without their answers. Skip an
+    // increment if it was invoked after all operations in `kept` had returned, because it came too
+    // late to influence them.
     for (const Completed& op : ops_.completed) {
       if (!op.is_increment() || op.invoke > ret_max || is_kept(op.index)) continue;
       const Operation& whole = (*ops_.history)[op.index];

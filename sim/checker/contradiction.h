@@ -24,6 +24,7 @@ namespace tally::sim::checker {
 // It returns an empty list if it cannot prove a contradiction, or if there are too many operations
 // to examine.
 //
+// `beam_width` is the number of states that the search keeps after each step.
 // REQUIRES: beam_width >= 1.
 std::vector<uint32_t> find_contradiction(const CounterOps& ops, int64_t time, size_t beam_width);
 

@@ -51,16 +51,16 @@
 namespace tally::sim::checker {
 namespace {
 
-// Means "no parent". The search builds a tree of partial solutions, and the root of the tree has
-// this value in Node::parent.
+// The value of Node::parent for a node that has no parent. This is the root of the tree of partial
+// solutions that the search builds.
 constexpr uint32_t kNoNode = ~uint32_t{0};
 // The approximate size of one entry of the map ChainFiller::by_height_, in bytes. Each entry is
 // charged this much against the checker's memory limit.
 constexpr uint64_t kHeightBytes = 128;
 
-// A group of unanswered increments with the same delta, such as all increments by 10. They are
-// interchangeable, so the search always takes the oldest unused one. A solution therefore only has
-// to remember how many of them it uses.
+// A group of unanswered increments with the same delta, such as all increments by 10. When the
+// checker needs one of them to explain a rise of the counter, any will do, so it takes the oldest
+// that is left. It therefore only has to remember how many it has taken, and not which.
 struct Level {
   uint64_t delta = 0;
   uint32_t released_count = 0;    // how many were invoked by the current stage's time limit
@@ -69,9 +69,9 @@ struct Level {
 
 // Returns the distinct deltas of the increments in `pool`, from the smallest to the largest.
 std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
-  // There are usually many increments, but only a few distinct deltas. To have less to sort, skip a
-  // delta if it is already among the first kFew elements of the list. Any other duplicates are
-  // removed after sorting.
+  // There are usually many increments, but they add only a few distinct amounts. To have less to
+  // sort, skip an amount if it is already among the first kFew elements of `deltas`. Any other
+  // duplicates are removed after sorting.
   std::vector<uint64_t> deltas;
   constexpr size_t kFew = 16;
   for (const PoolOp& op : pool) {
@@ -89,9 +89,9 @@ std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
 // Implements fill_chain(): finds unanswered increments that explain why the counter rose. Each
 // element of `stages` describes one rise, and the class handles them in order.
 //
-// A rise can have several explanations. For example, a rise of at least 7 may come from seven
-// increments by 1, or from one increment by 10. The class keeps both explanations, because only
-// later rises show which one is right.
+// A rise can have several explanations. Suppose that we know only that the counter rose by 7 or
+// more. The cause may be seven increments by 1, or one increment by 10. The class keeps both
+// explanations, because only later rises show which one is right.
 class ChainFiller {
  public:
   ChainFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
@@ -126,9 +126,10 @@ class ChainFiller {
   }
 
  private:
-  // A partial solution: a choice of increments that explains the rises of the counter up to and
-  // including stages_[stage]. It consists of the solution nodes_[parent] and some further
-  // increments. `height` is the value to which all these increments raise the counter.
+  // A partial solution of the search. It says which unanswered increments took effect, for the part
+  // of the history up to and including stages_[stage]. It extends the shorter solution
+  // nodes_[parent] with some more increments. `height` is the value that the counter has reached
+  // after all of them.
   struct Node {
     uint32_t parent;
     uint32_t stage;
@@ -143,9 +144,9 @@ class ChainFiller {
 
   uint32_t* used_by(uint32_t node) { return used_.data() + size_t{node} * levels_.size(); }
 
-  // Makes the increments that were invoked by the time `limit` available to the search. Later
-  // increments stay unavailable, because they cannot explain a value that the counter had before
-  // they were invoked.
+  // Lets the search use all increments that were invoked at or before `limit`. Later increments
+  // stay unavailable, because they cannot explain a value that the counter had before they were
+  // invoked.
   void release(int64_t limit) {
     while (released_ < pool_.size() && pool_[released_].invoke <= limit) {
       ++level_of(pool_[released_].delta).released_count;
@@ -158,10 +159,12 @@ class ChainFiller {
     by_height_.clear();
   }
 
-  // Returns true if stages_[s] can be skipped, because any solution for the next stage also
-  // satisfies this one. For example, the counter must reach 5 by time 10, and 8 by time 20. If no
-  // increment was invoked between these times, the increments that raise it to 8 could all have run
-  // by time 10. This works only if no successful operation lies between the two stages.
+  // Returns true if stages_[s] can be skipped, because any solution for the next stage also solves
+  // this one. For example, this stage demands that the counter reaches 5 by time 10, and the next
+  // demands 8 by time 20. If no increment was invoked between these times, a counter that can reach
+  // 8 by time 20 can already do so by time 10. It then also reaches 5 in time.
+  //
+  // A stage is never skipped if a successful operation lies between it and the next.
   bool is_implied_by_next(uint32_t s) const {
     if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
@@ -170,9 +173,10 @@ class ChainFiller {
   // Extends the partial solution `node` so that it raises the counter as far as
   // stages_[stage_index] requires. Returns false if the budget ran out.
   //
-  // There can be several ways to do this, and each becomes a new partial solution. For example, if
-  // the counter must rise by at least 7, and the deltas are 1 and 10, the function tries to add 7
-  // and to add 10. In general, it rounds the rise up to a multiple of each delta.
+  // There can be several ways to do this, and each becomes a new partial solution. For example,
+  // suppose that the counter must rise by at least 7, and the unused increments have the deltas 1
+  // and 10. Then both 7 x 1 and 1 x 10 are enough. So the function tries the rise rounded up to a
+  // multiple of each delta.
   bool expand(uint32_t node, uint32_t stage_index) {
     const Stage& stage = stages_[stage_index];
     const uint64_t height = std::max(nodes_[node].height, stage.from);
@@ -194,12 +198,12 @@ class ChainFiller {
     return true;
   }
 
-  // Tries to extend the partial solution `node` with unused increments that raise the counter from
-  // `from` by exactly `amount`. Large increments are used first: for 12, the function prefers 10 +
-  // 1 + 1 to twelve increments by 1.
+  // Tries to raise the counter from `from` by exactly `amount`, by adding unused increments to
+  // those already chosen in nodes_[node]. Large increments are used first: for 12, the function
+  // prefers 10 + 1 + 1 to twelve increments by 1.
   //
-  // The new solution is stored in by_height_, unless an equally good or better one is already
-  // there. Returns false only if the budget ran out.
+  // The extended choice is stored in by_height_, unless an equally good or better one reaches the
+  // same counter value. Returns false only if the search has reached its limit on steps or memory.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
     if (!budget_.spend() || !budget_.make_room(used_, levels_.size()) ||
         !budget_.make_room(nodes_, 1)) {
@@ -232,19 +236,19 @@ class ChainFiller {
     return budget_.spend(comparison_count / kComparisonsPerState);
   }
 
-  // Decides whether the partial solution `candidate` is worth keeping. `others` holds the best
-  // solutions so far that raise the counter to the same value. If one of them is at least as good
-  // as `candidate`, the function returns false. Otherwise it adds `candidate` to `others`, removes
-  // the solutions that are worse, and returns true.
+  // Decides whether `candidate`, one way of raising the counter to some value, is worth keeping.
+  // `others` holds the best ways so far that reach the same value. Returns false if one of them is
+  // at least as good as `candidate`. Otherwise, adds `candidate` to `others`, removes the ways that
+  // are worse, and returns true.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
-      // If `other` is at least as good, `candidate` is not needed.
+      // Drop `candidate` if the solution `other` is at least as good.
       //
-      // It is safe to return in the middle of the loop, because nothing has been removed yet. A
-      // solution that is worse than `candidate` is also worse than `other`, so it cannot still be
-      // in the list.
+      // This early return leaves `others` unchanged. The loop removes only solutions that are worse
+      // than `candidate`, and there are none: they would also be worse than `other`, and the list
+      // never holds a solution that is worse than another one in it.
       if (leaves_finer(other, candidate)) return false;
       if (!leaves_finer(candidate, other)) others[kept++] = other;
     }
@@ -253,11 +257,11 @@ class ChainFiller {
     return true;
   }
 
-  // Returns true if the partial solution `a` is at least as good as `b`. A solution is better if it
-  // uses large increments and leaves small ones for later, just as small change is more useful than
-  // a large coin. Ten increments by 1 can explain any later rise from 1 to 10, but one increment by
-  // 10 cannot. The top of this file has the exact definition.
-  // REQUIRES: the increments of both solutions have the same sum, which is below 2^64.
+  // Compares two choices of increments, `a` and `b`. Returns true if the increments that `a` leaves
+  // unused are at least as useful as those that `b` leaves. Many small ones are more useful than
+  // one large one: ten increments by 1 can explain any later rise from 1 to 10, but one increment
+  // by 10 cannot. The top of this file has the exact definition.
+  // REQUIRES: the increments of both choices have the same sum, which is below 2^64.
   bool leaves_finer(uint32_t a, uint32_t b) {
     uint64_t sum_a = 0;
     uint64_t sum_b = 0;
@@ -269,8 +273,9 @@ class ChainFiller {
     return true;
   }
 
-  // Writes the solution nodes_[node] into `filling`: the unanswered increments that the search has
-  // chosen, in the order in which they are applied.
+  // Writes the result of the search into `filling`. The result lists the increments that are
+  // assumed to have taken effect although their clients got no answer, in the order in which they
+  // are applied. nodes_[node] is the last step of the successful search.
   void collect(uint32_t node, Filling& filling) {
     std::vector<uint32_t> path;
     for (uint32_t n = node; n != 0; n = nodes_[n].parent) path.push_back(n);
@@ -286,8 +291,9 @@ class ChainFiller {
       }
       filling.ends[nodes_[path[i]].stage] = static_cast<uint32_t>(filling.ops.size());
     }
-    // Set filling.ends for the stages that run() has skipped. A skipped stage uses no increments,
-    // so it ends at the same position as the stage before it.
+    // Each stage is one rise of the counter, and filling.ends[s] says where its increments end in
+    // filling.ops. A stage that run() has skipped has no increments, so give it the same end as the
+    // stage before it.
     for (size_t s = 1; s < stages_.size(); ++s) {
       filling.ends[s] = std::max(filling.ends[s], filling.ends[s - 1]);
     }
@@ -299,16 +305,16 @@ class ChainFiller {
   std::vector<Level> levels_;
   size_t released_ = 0;
   std::vector<Node> nodes_;  // element 0 is the starting point, which uses no increments
-  // A table with one row for each partial solution in nodes_, and one column for each delta in
-  // levels_. A cell says how many increments with that delta the solution uses. The table is stored
-  // row by row.
+  // How many increments of each size the search has used in each of its partial solutions, such as
+  // "two by 1 and one by 10". This is a table, stored row by row. It has one row for each solution
+  // in nodes_, and one column for each delta in levels_.
   std::vector<uint32_t> used_;
-  // The partial solutions that the search will extend next, as positions in nodes_. Each of them
-  // explains all rises of the counter that the search has handled so far.
+  // The partial solutions that the search will extend next, as positions in nodes_. Each is one way
+  // to choose unanswered increments that add up to the rises of the counter handled so far.
   std::vector<uint32_t> frontier_;
-  // The partial solutions that the search has found for the current stage, as positions in nodes_.
-  // They are grouped by the counter value that they reach. When the stage is done, they are copied
-  // to frontier_.
+  // The ways found so far to explain the counter's values up to and including the current rise, as
+  // positions in nodes_. The key is the counter value that they reach. When this rise is done, they
+  // are copied to frontier_, from which the search continues.
   std::map<uint64_t, std::vector<uint32_t>> by_height_;
 };
 

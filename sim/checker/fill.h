@@ -32,25 +32,23 @@
 namespace tally::sim::checker {
 
 // A rise of the counter that no successful operation explains. For example, a read returns 5, and
-// the next successful operation is a read that returns 8 at time 100. Unanswered increments must
-// then have added 3 by time 100.
+// the next successful operation is a read that returns 8 at time 100. The missing 3 must come from
+// increments whose clients got no answer, and must have been added by time 100.
 //
-// `from`, `low` and `high` are counter values, stored as unsigned numbers (see
-// MonotoneSolver::height()).
+// `from`, `low` and `high` are counter values, converted so that even a falling counter appears to
+// rise (see MonotoneSolver::height()).
 struct Stage {
-  // The value at which the rise begins. The previous successful operation left the counter at this
-  // value.
+  // The counter's value before it rose, as the previous successful operation left it.
   uint64_t from;
   // The counter must reach a value between `low` and `high`, both inclusive. The two are equal if
   // the exact value is known, for example because a read returned it.
   uint64_t low;
   uint64_t high;
-  // The time by which the counter must have reached a value between `low` and `high`. Increments
-  // that were invoked later cannot have contributed.
+  // The time by which the counter must have reached a value between `low` and `high`. Only
+  // increments that were invoked by this time can have helped it to get there.
   int64_t limit;
-  // The number of successful operations that come before this rise. For example, 3 means that the
-  // counter rose between the third and the fourth successful operation, in the order of their
-  // values.
+  // Says where the counter must rise, as a position among the successful operations, which are
+  // sorted by counter value. For example, 3 means between the third and the fourth operation.
   uint32_t item;
 
   bool is_exact() const { return low == high; }
@@ -64,23 +62,24 @@ struct PoolOp {
   uint32_t index;  // position in the history
 };
 
-// The result of fill_chain() and fill_any(): the unanswered increments that they have chosen to
-// explain the rises of the counter. For a rise from 5 to 8, for example, these could be an
-// increment by 1 and an increment by 2.
+// The result of fill_chain() and fill_any(). If the counter has risen by more than the answered
+// increments add up to, these functions choose unanswered increments that make up the difference.
+// For a difference of 3, for example, they could choose an increment by 1 and an increment by 2.
 struct Filling {
-  // The chosen increments, in the order in which they take effect. Each element is the position of
-  // an increment in the history.
+  // The increments that explain the rises of the counter, in the order in which they take effect.
+  // Each element is the position of an increment in the history.
   std::vector<uint32_t> ops;
-  // Says which increments in `ops` belong to which stage. The increments of stage i end just before
-  // ops[ends[i]]. For example, {2, 3} means that stage 0 uses ops[0] and ops[1], and stage 1 uses
-  // ops[2].
+  // Divides `ops` among the stages, which are the rises of the counter that had to be explained.
+  // ends[i] is the position in `ops` just after the last increment of stage i. For example, {2, 3}
+  // means that stage 0 uses ops[0] and ops[1], and stage 1 uses ops[2].
   std::vector<uint32_t> ends;
 };
 
-// Says at which of their `stages` fill_chain() or fill_any() has failed.
+// Says where fill_chain() or fill_any() has failed. `stage` is a position in their argument
+// `stages`, which lists the values that the counter must have reached by certain times.
 // - If the function returned kViolation, no choice of increments satisfies this stage together with
 //   all earlier ones.
-// - If it returned kUndecided, the budget ran out at this stage.
+// - If it returned kUndecided, it ran out of its budget at this stage.
 struct FillFailure {
   uint32_t stage = 0;
 };
@@ -104,11 +103,12 @@ Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& p
                   Filling& filling, FillFailure& failure);
 
 // A slower version of fill_chain() that works for any deltas, even if they do not divide one
-// another, such as 3 and 5. It tries combinations of the increments in `pool` until one satisfies
-// all `stages`. Sets `filling` if it succeeds, and otherwise `failure`.
+// another, such as 3 and 5. It tries combinations of the unanswered increments in `pool`, until one
+// explains all the rises of the counter in `stages`. Sets `filling` if it succeeds, and otherwise
+// `failure`.
 //
-// REQUIRES: every stage has low == high; `pool` is sorted by (invoke, index); the time limits of
-// the stages never decrease.
+// REQUIRES: every stage ends at an exactly known value (low == high); `pool` is sorted by (invoke,
+// index); the time limits of the stages never decrease.
 Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                 Filling& filling, FillFailure& failure);
 

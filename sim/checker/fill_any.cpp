@@ -44,13 +44,13 @@ constexpr uint64_t kSubsetWorkMax = 200'000'000;
 // The maximum number of dead ends that the search remembers. A dead end is a situation from which
 // the search had to backtrack. Remembering it saves exploring it a second time, but costs memory.
 constexpr size_t kDeadEndCountMax = 1'000'000;
-// Looping over this many elements of AnyFiller::classes_ takes about as long as one step of the
-// search. The search uses this number to charge such loops to its budget of steps.
+// The search may take only a limited number of steps. In a loop over AnyFiller::classes_, this many
+// elements count as one step, because they take about as long.
 constexpr uint64_t kClassesPerState = 1024;
 
-// A group of unanswered increments with the same delta, such as all increments by 10. They are
-// interchangeable, so the search always takes the oldest unused one, and only has to remember how
-// many it has used.
+// A group of increments that got no answer and have the same delta, such as 10. Any of them can
+// account for a rise of the counter by 10. So the search always takes the oldest unused one, and
+// only has to remember how many it has used.
 struct Class {
   uint64_t delta;
   std::vector<uint32_t> indexes;  // positions in the history, sorted by invocation
@@ -62,26 +62,27 @@ struct Class {
 
 constexpr size_t kNoLimit = ~size_t{0};
 
-// The limits for one attempt of the search, which looks for increments that explain the jumps in
-// the counter's value. The first attempt has low limits, so it ends quickly. If it finds no
-// solution, the search starts again with higher limits.
+// The limits for one attempt of the search. The search looks for unanswered increments that add up
+// to each jump in the counter's value, such as +1 and +2 for a jump from 5 to 8. The first attempt
+// has low limits, so it ends quickly. If it finds no solution, the search starts again with higher
+// limits.
 struct Pass {
-  // The maximum number of increments that may be combined to explain one jump in the counter's
-  // value.
+  // The maximum number of increments that the search may add up to account for one jump in the
+  // counter's value. With a maximum of 2, a jump by 12 can be 10 + 2, but not 10 + 1 + 1.
   size_t size_max;
-  // The maximum number of combinations of increments that the search tries for one jump in the
-  // counter's value.
+  // The maximum number of combinations of increments that the search tries for one unexplained
+  // change of the counter. For a change from 5 to 8, for example, +3 is one combination, and +1
+  // with +2 is another.
   size_t choice_max;
-  // To save time, the search combines only the deltas of this many recent increments. With 64, for
-  // example, it looks at the last 64 increments that were invoked before the counter's value
-  // jumped. This is usually enough, because most increments take effect soon after their
-  // invocation.
+  // How many recent increments the search considers when it looks for some that add up to a jump in
+  // the counter's value. With 64, it considers the last 64 that were invoked before the jump. This
+  // saves time and is usually enough, because most increments take effect soon.
   //
-  // The increment that completes a sum may be older: if 3 is still missing, any unused increment by
-  // 3 will do.
+  // The limit does not apply to the increment that completes the sum: if 3 is still missing, any
+  // unused increment by 3 will do, however old.
   size_t recent_max;
-  // How many times the search may backtrack in this pass. After that, it starts again with the next
-  // pass in kPasses, which has higher limits.
+  // How many times the search may backtrack. After that, it starts again with higher limits, which
+  // it takes from the next element of kPasses.
   size_t dead_end_max;
 
   bool tries_all() const { return size_max == kNoLimit; }
@@ -97,49 +98,50 @@ struct Part {
   uint32_t cls;
   uint32_t count;
 };
-// A combination of increments that explains one jump in the counter's value, with the largest delta
-// first. For a jump by 12, this could be one increment by 10 and two increments by 1.
+// A combination of increments that adds up to one jump in the counter's value. For a jump by 12,
+// this could be one increment by 10 and two increments by 1. The parts are sorted by delta, largest
+// first.
 using Choice = std::vector<Part>;
 
-// One entry on the stack of the backtracking search. Each frame belongs to one jump in the
-// counter's value. It lists the combinations of increments that could explain this jump, and says
-// which of them the search is trying now.
+// One frame on the stack of the backtracking search. It belongs to one unexplained jump in the
+// counter's value, such as from 5 to 17. It lists the combinations of increments that could explain
+// this jump, and says which of them the search is trying now.
 struct Frame {
-  // The combinations of increments that could explain this jump in the counter's value. If
-  // `tries_all` is true, the combinations are computed one at a time, and the vector holds only the
-  // current one.
+  // The combinations of increments that could have taken the counter from one observed value to the
+  // next. If `tries_all` is true, the combinations are computed one at a time, and the vector holds
+  // only the current one.
   std::vector<Choice> choices;
-  // The position in `choices` of the combination to try next. If `next` is greater than 0, the
-  // search is now trying choices[next - 1].
+  // The position in `choices` of the combination of increments to try next. The one before it, if
+  // any, is being tried now.
   size_t next = 0;
   size_t released_before = 0;  // how many increments the previous gap could use (see released_)
   uint64_t held_bytes = 0;
-  // True if the search tries every possible combination of increments to explain this jump in the
-  // counter's value. There may be too many combinations to store, so next_filling() computes them
-  // one at a time.
+  // True if the search tries every combination of increments that could add up to the jump in the
+  // counter's value, and not just a few. There may be too many combinations to store, so
+  // next_filling() then computes them one at a time.
   bool tries_all = false;
 };
 
-// All unused increments with one delta, for example all increments by 6. `divisor` and `total`
-// summarise these increments together with all smaller ones. With this summary, the search can see
-// early that a sum is out of reach. For example, increments by 6 and 4 are all even, so they can
-// never add up to 7.
+// The increments with one delta that the search has not used yet, for example all increments by 6.
+// `divisor` and `total` also cover the unused increments with smaller deltas. They let the search
+// see early that these increments cannot produce a given jump in the counter's value. For example,
+// increments by 6 and 4 can never add up to 7, because both are even.
 struct Suffix {
   uint32_t cls;
   uint64_t left;  // the number of unused increments in this class
   uint64_t delta;
-  // The greatest common divisor of `delta` and all smaller deltas that are still available. Every
-  // sum of these deltas is a multiple of it. For example, with the deltas 4 and 6 it is 2, so the
-  // search need not try to reach an odd sum.
+  // The greatest common divisor of the deltas of all unused increments that add `delta` or less.
+  // These increments can only add up to a multiple of it. For example, with increments by 4 and 6
+  // it is 2, so the search need not try to reach an odd sum.
   uint64_t divisor;
-  // The sum of all unused increments that have this delta or a smaller one. If the counter must
-  // rise by more than this sum, these increments are not enough, and the search need not try them.
+  // The most that the counter can rise through the remaining increments of size `delta` or less:
+  // their sum. If the counter must rise by more, the search need not try these increments.
   unsigned __int128 total;
 };
 
-// Implements fill_any(): searches for increments with an unknown outcome that explain the jumps in
-// the counter's value. For example, if an increment returned 5 and the next read returned 8, such
-// increments must have added 3. Each instance can be used for only one call of run().
+// Implements fill_any(): searches for unanswered increments that explain the jumps in the counter's
+// value. For example, if one client saw the value 5 and the next saw 8, unanswered increments must
+// have added 3 in between. Call run() only once on each instance.
 class AnyFiller {
  public:
   AnyFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
@@ -169,8 +171,8 @@ class AnyFiller {
   }
 
  private:
-  // Returns the position of the first element of classes_ whose delta is at least `delta`, or
-  // classes_.size() if there is none.
+  // classes_ groups the unanswered increments by the amount that they add. Returns the position of
+  // the first group whose amount is at least `delta`, or classes_.size() if there is none.
   size_t class_of(uint64_t delta) const {
     const auto it = std::lower_bound(classes_.begin(), classes_.end(), delta,
                                      [](const Class& c, uint64_t d) { return c.delta < d; });
@@ -195,12 +197,13 @@ class AnyFiller {
     frames_.pop_back();
   }
 
-  // Makes one attempt, within the limits in `pass`, to find increments that explain all jumps in
-  // the counter's value. The possible answers are:
+  // Makes one attempt, within the limits in `pass`, to explain all jumps in the counter's value.
+  // For example, if a read returns 5 and the next returns 8, increments with an unknown outcome
+  // must have added 3. The possible answers are:
   // - kOk: all jumps are explained, and frames_ contains the solution.
   // - kViolation: the attempt has tried everything, and there is no solution.
   // - kNotApplicable: the attempt found no solution, but has not tried everything.
-  // - kUndecided: the budget ran out.
+  // - kUndecided: the search has used up its allowed work or memory.
   Answer run_pass(const Pass& pass) {
     reset();
     size_t dead_end_count = 0;
@@ -218,10 +221,10 @@ class AnyFiller {
     return Answer::kOk;
   }
 
-  // Moves the search on to the next jump in the counter's value: pushes a frame that lists the
-  // combinations of increments that could explain the jump. If the search has already failed in the
-  // same situation, the list stays empty, so that the search backtracks at once. Returns false if
-  // the budget ran out.
+  // Moves the search on to the next unexplained rise of the counter, such as from 5 to 8. Pushes
+  // the combinations of increments that could explain it onto the search's stack, frames_. If the
+  // search has already failed in the same situation, the list of combinations stays empty, so that
+  // it backtracks at once. Returns false if the checker has reached its limit on steps or memory.
   bool enter(const Pass& pass) {
     const size_t stage = frames_.size();
     if (!budget_.hold(sizeof(Frame))) return false;
@@ -256,10 +259,11 @@ class AnyFiller {
     }
   }
 
-  // Tries the next combination of increments for the current jump in the counter's value. Returns:
+  // Tries the next combination of increments that could explain the current gap in the counter's
+  // values, such as 2 + 3 for a gap from 10 to 15. Returns:
   // - true if there was another combination.
-  // - false if all have been tried. The search has then backtracked to the previous jump.
-  // - nullopt if the budget ran out.
+  // - false if all have been tried. The search has then backtracked to the previous gap.
+  // - nullopt if the search has reached its limit on work.
   std::optional<bool> advance() {
     Frame& frame = frames_.back();
     if (frame.next > 0) take_back(frame.choices[frame.next - 1]);
@@ -281,12 +285,12 @@ class AnyFiller {
     return false;
   }
 
-  // Remembers that the search has failed in its current situation, so that it need not try again. A
-  // situation consists of the jump that is to be explained, and the increments that earlier jumps
-  // have used up.
+  // Remembers that the search could not explain the current jump in the counter's value, so that it
+  // need not try again. The record names this jump, and the increments that were already used to
+  // explain earlier jumps.
   //
-  // This only saves time. So the function does nothing once there are kDeadEndCountMax records, or
-  // once they take half of the allowed memory.
+  // The records only save time. So the function adds no more once there are kDeadEndCountMax of
+  // them, or once they take half of the allowed memory.
   void remember_dead_end() {
     constexpr uint64_t kOverheadBytes = 192;
     const uint64_t bytes = classes_.size() * sizeof(uint32_t) + kOverheadBytes;
@@ -299,17 +303,17 @@ class AnyFiller {
     dead_end_hashes_.insert({frames_.size() - 1, used_hash_});
   }
 
-  // Returns the hash of one increment from classes_[c]. The hash of a set of increments is the sum
-  // of their hashes, so it does not depend on the order in which the search chose them (see
-  // used_hash_).
+  // Returns the hash of one increment from classes_[c], a group of interchangeable increments. The
+  // hash of a set of increments is the sum of their hashes, so it does not depend on the order in
+  // which the search chose them (see used_hash_).
   static uint64_t hash_of(uint32_t c) {
     const uint64_t bits = (uint64_t{c} + 1) * 0x9E3779B97F4A7C15U;
     return (bits ^ (bits >> 32)) * 0xD6E8FEB86659FD93U;
   }
 
-  // Returns, for each element of classes_, how many of its increments the search is using now.
-  // dead_ends_ stores such lists, so that the search can recognise a choice of increments that has
-  // already failed.
+  // Returns how many unanswered increments of each size the search currently assumes to have taken
+  // effect, in the order of classes_. dead_ends_ stores such lists, so that the search can
+  // recognise a choice of increments that has already failed.
   std::vector<uint32_t> used_counts() const {
     std::vector<uint32_t> counts;
     counts.reserve(classes_.size());
@@ -317,8 +321,9 @@ class AnyFiller {
     return counts;
   }
 
-  // Adds `choice` to the combinations of increments that the search will try for the current jump
-  // in the counter's value. Returns false if there is not enough memory.
+  // The search is trying to explain why the counter went from one observed value to the next. Adds
+  // `choice`, a combination of increments, to the explanations that it will try. Returns false if
+  // there is not enough memory.
   bool add_choice(const Choice& choice) {
     Frame& frame = frames_.back();
     const uint64_t bytes = 2 * sizeof(Choice) + choice.size() * sizeof(Part);
@@ -328,9 +333,10 @@ class AnyFiller {
     return true;
   }
 
-  // Finds combinations of unused increments that add up to `amount`, and stores them in the newest
-  // frame. `pass` limits how many combinations are stored, and how many increments each may have.
-  // Returns false if the budget ran out.
+  // Lists the ways to explain a jump of `amount` in the counter's value, and stores them in
+  // frames_.back(). Each way is a combination of unanswered increments that no earlier jump has
+  // used. `pass` limits the number and the size of the combinations. Returns false if the checker
+  // has reached its limit of work or memory.
   bool list_choices(const Pass& pass, uint64_t amount) {
     const size_t single = class_of(amount);
     if (single < classes_.size() && classes_[single].delta == amount &&
@@ -369,7 +375,7 @@ class AnyFiller {
     const uint64_t amount = amount_of(frames_.size() - 1);
     if (!budget_.spend(1 + list_suffixes(amount) / kClassesPerState)) return std::nullopt;
     uint64_t rest = choice.empty() ? amount : 0;
-    // The loop collects increments that add up to `amount`, from the largest delta to the smallest.
+    // The loop collects increments that add up to `amount`. It tries the largest deltas first.
     // `rest` is the amount that is still missing, and suffixes_[at] has the delta to try next.
     size_t at = 0;
     bool back = !choice.empty();
@@ -388,9 +394,10 @@ class AnyFiller {
       choice.push_back({suffix.cls, static_cast<uint32_t>(count)});
       rest -= count * suffix.delta;
     }
-    // `choice` may have grown, so charge its memory to the budget. A rough estimate is good enough:
-    // make sure that the frame has been charged at least the size of `choice`. The estimate is
-    // never less than half of the frame's true size.
+    // `choice` may have grown, so count its memory against the search's memory limit.
+    // frame.held_bytes is the amount that is already counted for `frame`, including `choice`. Raise
+    // it to at least the size of `choice`. This can underestimate the frame's memory, but by at
+    // most half, which is good enough.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
@@ -421,8 +428,9 @@ class AnyFiller {
     return at + 1;
   }
 
-  // Looks up the delta of classes_[cls] in suffixes_, and returns its position there. This is a
-  // binary search, because suffixes_ is sorted from the largest delta to the smallest.
+  // Returns the position in suffixes_ of the element that has the same delta as the group of
+  // increments classes_[cls]. A binary search is possible because suffixes_ is sorted from the
+  // largest delta to the smallest.
   size_t place_of(uint32_t cls) const {
     const auto it =
         std::lower_bound(suffixes_.begin(), suffixes_.end(), classes_[cls].delta,
@@ -430,9 +438,10 @@ class AnyFiller {
     return static_cast<size_t>(it - suffixes_.begin());
   }
 
-  // Fills suffixes_ with the unused increments that are smaller than `amount`, grouped by delta and
-  // largest first. Returns how many deltas it has examined, so that the caller can charge this work
-  // to the budget.
+  // Lists the increments that can help to add up to `amount`: those that are smaller than it and
+  // still available. The list goes into suffixes_, with one element for each delta, largest first.
+  // Returns how many deltas were examined, so that the caller can count them towards the search's
+  // work limit.
   uint64_t list_suffixes(uint64_t amount) {
     suffixes_.clear();
     const size_t end = class_of(amount);
@@ -449,11 +458,13 @@ class AnyFiller {
     return end;
   }
 
-  // Fills candidates_ with the deltas that could be part of the sum `amount`, largest first. For
-  // example, if `amount` is 10 and there are unused increments by 3, 7 and 12, the candidates are 7
-  // and 3. The function looks only at the newest pass.recent_max increments.
+  // Prepares the search for increments that add up to `amount`. Fills candidates_ with the sizes of
+  // the available increments below `amount`, largest first. For example, if `amount` is 10 and
+  // increments by 3, 7 and 12 are available, the candidates are 7 and 3. The function looks only at
+  // the newest pass.recent_max increments.
   //
-  // Returns the maximum number of increments that the sum can consist of.
+  // Returns an upper limit for the number of increments in such a sum, or 0 if there are no
+  // candidates.
   uint64_t list_candidates(const Pass& pass, uint64_t amount) {
     candidates_.clear();
     if (released_ > pass.recent_max) {
@@ -474,8 +485,9 @@ class AnyFiller {
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
-    // Add 1 for the increment that completes the sum. That increment may have any delta, so it need
-    // not be among the left_count increments in candidates_.
+    // Return the most increments that can add up to `amount`. All but the last must come from the
+    // left_count unused increments that were counted above. The last one may have any delta, so add
+    // 1 for it.
     return kept == 0 ? 0 : left_count + 1;
   }
 
@@ -508,8 +520,8 @@ class AnyFiller {
       const uint32_t c = candidates_[i];
       const Class& cls = classes_[c];
       if (cls.delta >= amount || cls.left() <= taken_of(c)) continue;
-      // Stop if even `size` increments with this delta add up to less than `amount`. The remaining
-      // candidates have smaller deltas, so they cannot reach `amount` either.
+      // We must reach `amount` with `size` more increments. Stop if this delta is too small for
+      // that, that is, if delta * size < amount. The remaining candidates have even smaller deltas.
       if (cls.delta <= (amount - 1) / size) break;
       choice_.push_back({c, 1});
       const bool within = extend(pass, size - 1, amount - cls.delta, i);
@@ -523,17 +535,17 @@ class AnyFiller {
     return true;
   }
 
-  // Returns how many increments from classes_[c] are already part of choice_, the combination that
-  // extend() is building.
+  // Returns how many increments of the group classes_[c], such as all increments by 10, have been
+  // chosen so far. extend() collects the chosen increments in choice_.
   uint32_t taken_of(size_t c) const {
     return static_cast<uint32_t>(std::count_if(choice_.begin(), choice_.end(),
                                                [&](const Part& part) { return part.cls == c; }));
   }
 
-  // Tests whether the jump in stages_[stage] could be explained if it were the only jump, so that
-  // it could use every increment that was invoked early enough. Returns false if even then no
-  // increments add up to the jump, which proves a violation. Returns true if some do, or if the
-  // test would take too long.
+  // Tests whether some unanswered increments add up to stages_[stage], an unexplained rise of the
+  // counter. The test is optimistic: it may use every increment that was invoked early enough, even
+  // those that other rises need. So the result false proves that the clients' answers are wrong.
+  // Returns true if such increments exist, or if the test would take too long.
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
     std::vector<uint64_t> counts(classes_.size(), 0);
@@ -541,10 +553,10 @@ class AnyFiller {
       if (op.invoke > stages_[stage].limit) break;
       if (op.delta <= amount) ++counts[class_of(op.delta)];
     }
-    // To make the test faster, merge equal increments into groups of 1, 2, 4 and so on. For
-    // example, 10 equal increments become four groups, of the sizes 1, 2, 4 and 3 (the remainder).
-    // The possible sums stay the same, because any number from 0 to 10 can be made from these four
-    // sizes.
+    // To have fewer numbers to combine, merge equal increments into groups of 1, 2, 4 and so on.
+    // For example, 10 equal increments become four groups, of the sizes 1, 2, 4 and 3 (the
+    // remainder). The possible sums stay the same, because any number from 0 to 10 can be made from
+    // these four sizes.
     std::vector<uint64_t> summands;
     uint64_t divisor = 0;
     for (size_t c = 0; c < classes_.size(); ++c) {
@@ -576,8 +588,8 @@ class AnyFiller {
     return (sums[(bit_count - 1) / 64] >> ((bit_count - 1) % 64) & 1) != 0;
   }
 
-  // Writes the solution into `filling`: the increments that the search has chosen for each jump in
-  // the counter's value.
+  // Writes the solution into `filling`: for each rise of the counter, such as from 5 to 8, the
+  // increments that the search has chosen to explain it.
   void collect(Filling& filling) const {
     std::vector<uint32_t> used(classes_.size(), 0);
     filling.ops.clear();
@@ -596,15 +608,18 @@ class AnyFiller {
   const std::vector<PoolOp>& pool_;
   Budget& budget_;
   std::vector<Class> classes_;  // sorted by delta
-  // How many increments were invoked early enough to explain the current jump in the counter's
-  // value. They are the first elements of pool_, which is sorted by invocation time.
+  // How many increments were invoked early enough to have caused the jump in the counter's value
+  // that the search is now examining. They are the first elements of pool_, which is sorted by
+  // invocation time.
   size_t released_ = 0;
-  // The stack of the backtracking search, with one frame for each jump in the counter's value that
-  // the search has reached. The last frame belongs to the jump that it is trying to explain now.
+  // The stack of the backtracking search. The search goes through the gaps between the counter
+  // values that clients have seen, and fills each gap with unanswered increments. There is one
+  // frame for each gap reached so far. The last frame belongs to the gap that is being filled now.
   std::vector<Frame> frames_;
   // The situations in which the search has already failed, so that it need not explore them again.
-  // For example, {4, {2, 0}} means: the search reached stages_[4] after it had used two increments
-  // from classes_[0] and none from classes_[1], and found no solution from there.
+  // For example, {4, {2, 0}} means that it could not continue from the counter's jump number 4
+  // (stages_[4]), after using two increments with the smallest delta and none with the next larger
+  // one (see classes_).
   std::set<std::pair<size_t, std::vector<uint32_t>>> dead_ends_;
   // The same entries as in dead_ends_, but with each list of numbers replaced by its hash value.
   // Hash values are much faster to compare than lists, so the search looks here first, and looks
@@ -612,21 +627,24 @@ class AnyFiller {
   std::set<std::pair<size_t, uint64_t>> dead_end_hashes_;
   // The memory that dead_ends_ and dead_end_hashes_ take, in bytes.
   uint64_t dead_end_bytes_ = 0;
-  // A hash of the increments that the search is using now: the sum of hash_of() over all of them.
-  // It lets the search check quickly whether the same increments have already led to a dead end.
+  // A hash of the increments that the search has chosen so far to explain jumps in the counter's
+  // value. It is the sum of their hash_of() values. With it, the search can check quickly whether
+  // the same increments have already led to a dead end.
   uint64_t used_hash_ = 0;
-  // The deltas that the search may combine to explain the current jump in the counter's value, as
-  // positions in classes_. For a jump by 12, these could be the deltas 10, 5 and 1. The last pass,
-  // which tries every combination, uses suffixes_ instead.
+  // The deltas that the search may combine to explain the current gap in the counter's values. For
+  // a gap from 20 to 32, these could be 10, 5 and 1. Each delta is stored as its position in
+  // classes_. Only the quick, early passes of the search use this list. The last pass tries every
+  // combination, and uses suffixes_.
   std::vector<uint32_t> candidates_;
-  // The increments that are available to explain the current jump in the counter's value, grouped
-  // by delta and largest first. Only the last pass of the search uses this list. The earlier,
-  // quicker passes use candidates_.
+  // The increments that could explain why the counter rose between two answers, grouped by delta,
+  // largest first. Only the final, exhaustive search uses this list. The quicker attempts before it
+  // use candidates_.
   std::vector<Suffix> suffixes_;
   // The combination of increments that extend() is building.
   Choice choice_;
-  // The latest jump in the counter's value that the current pass could not explain, as a position
-  // in stages_. If the search fails, the error message names this jump.
+  // An index into stages_: the latest jump in the counter's value for which this attempt of the
+  // search has found no increments that add up to it. If the search fails, the error message names
+  // this jump.
   size_t worst_stage_ = 0;
   // True if the current attempt of the search has skipped some combinations to save time. If the
   // attempt then finds no solution, this does not prove that there is none.

@@ -64,13 +64,13 @@ std::string excerpt(std::string_view text) {
   return fmt::format("`{}`{}", shown, text.size() > kShownBytesMax ? "..." : "");
 }
 
-// Reads one line into an Operation. Each function returns an error message, or an empty string if
-// there is no error.
+// Parses one JSON line of the input file into an Operation. The member functions return an error
+// message, or an empty string on success.
 class LineReader {
  public:
-  // Reads `line` into `operation`.
-  // REQUIRES: simdjson::SIMDJSON_PADDING bytes after the line can be read, because simdjson reads
-  // beyond the end of the line. Their content does not matter.
+  // Parses `line` into `operation`. Returns an error message, or an empty string on success.
+  // REQUIRES: the line is followed by simdjson::SIMDJSON_PADDING bytes of readable memory, because
+  // simdjson reads beyond the end of the line. Their content does not matter.
   std::string read(std::string_view line, Operation& operation) {
     operation_ = &operation;
     ondemand::document document;
@@ -135,9 +135,9 @@ class LineReader {
                        8 * sizeof(Integer), std::is_unsigned_v<Integer> ? " from 0 up" : "");
   }
 
-  // Reads a string that must be one of `words`, and sets `out` to the matching enum value. `words`
-  // lists the names of the enum's values in order, beginning with the name of `first`. Returns an
-  // error message, or an empty string on success.
+  // Reads a string that must be one of `words`, and sets `out` to the matching enum value: words[0]
+  // gives `first`, words[1] gives the next value of the enum, and so on. Returns an error message,
+  // or an empty string on success.
   template <class Enum, size_t kCount>
   static std::string read_word(Field name, ondemand::value value,
                                const std::array<std::string_view, kCount>& words, Enum first,
@@ -304,12 +304,11 @@ uint64_t line_of(std::string_view text, size_t position) {
   return cutter.line_number();
 }
 
-// Checks quickly that no client has reused a sequence number, or has had two operations open at
-// once. Each operation must have a higher number than the client's previous one in the file, and
-// must begin after that one has returned.
+// A quick test that the file is in order for every client. Each operation must have a higher
+// sequence number than the client's previous one, and must begin after that one has returned.
 //
-// A failed check does not prove an error, because the lines of the file may just be out of order.
-// The slower find_conflict() then decides.
+// If the test passes, no client has reused a number or had two operations open at once. If it
+// fails, the lines may just be unsorted, so the slower find_conflict() decides.
 class LaneWatch {
  public:
   void add(const Operation& operation) {
@@ -325,7 +324,7 @@ class LaneWatch {
 
  private:
   // The sequence number and the return time of a client's most recent operation. The client's next
-  // operation is checked against them.
+  // operation is in order if it has a higher number, and does not begin before this time.
   struct Lane {
     uint64_t sequence = 0;
     std::optional<int64_t> return_ns;
@@ -336,14 +335,15 @@ class LaneWatch {
 
 // Two operations of one client that contradict each other.
 struct Conflict {
-  // The positions of the two operations in the history. The error is reported at the line of
-  // `second`, and its text mentions the line of `first`.
+  // The positions in the history of the two operations that contradict each other. The error
+  // message about this conflict points to the line of `second`, and also mentions the line of
+  // `first`.
   size_t first = 0;
   size_t second = 0;
   std::string reason;  // empty if there is no conflict
 
-  // Returns the position of the operation that comes later in the file. Someone who reads the file
-  // from the top notices the conflict at this operation.
+  // Returns the position of the later of the two conflicting operations in the file. If a file has
+  // several conflicts, the one for which this position is lowest is reported.
   size_t last() const { return std::max(first, second); }
 };
 
@@ -406,9 +406,10 @@ Conflict find_overlap(const History& history) {
     return history[position].return_ns.value_or(std::numeric_limits<int64_t>::max());
   };
   Conflict found;
-  // The loop visits each client's operations in the order of their invocation. `longest` is the
-  // operation with the latest return so far. It is enough to compare the next operation with this
-  // one: if it begins after `longest` has returned, all the others have returned, too.
+  // Look for two operations of one client that overlap in time. The loop visits each client's
+  // operations in the order of their invocation. `longest` is the operation with the latest return
+  // so far. An operation that begins after `longest` has returned cannot overlap any earlier one,
+  // so one comparison is enough.
   size_t longest = 0;
   for (const size_t position : positions) {
     const Operation& a = history[longest];
@@ -427,8 +428,8 @@ Conflict find_overlap(const History& history) {
 }
 
 // Finds two operations of one client that have the same sequence number, or that overlap in time.
-// If there are several such conflicts, returns the one that somebody who reads the file from the
-// top would see first.
+// If there are several such pairs, returns the one whose second operation comes earliest in the
+// file.
 Conflict find_conflict(const History& history) {
   const Conflict duplicate = find_duplicate(history);
   const Conflict overlap = find_overlap(history);
@@ -465,9 +466,9 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
     }
     watch.add(out.back());
   }
-  // Look for conflicts between the operations that were read. Do this even if the loop has stopped
-  // at an invalid line: a conflict would be earlier in the file, and the first error is the one to
-  // report.
+  // Look for conflicts: two operations of one client that overlap in time or have the same sequence
+  // number. Do this even if the loop has stopped at an invalid line. A conflict would be earlier in
+  // the file, and the first error is the one to report.
   if (watch.in_order()) return error.empty();
   const Conflict conflict = find_conflict(out);
   if (conflict.reason.empty()) return error.empty();

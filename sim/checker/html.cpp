@@ -28,8 +28,8 @@ constexpr int64_t kLaneHeight = 34;
 constexpr int64_t kBarHeight = 22;
 constexpr int64_t kAxisHeight = 30;
 constexpr int64_t kValueHeight = 96;
-// step_of() returns this value for an operation that did not take effect, and so has no place in
-// the order.
+// step_of() numbers the operations in the order in which they took effect. It returns this value
+// for an operation that did not take effect.
 constexpr size_t kNoStep = std::numeric_limits<size_t>::max();
 
 // Builds the HTML page for one verdict. Each instance can be used for only one call of page().
@@ -63,7 +63,8 @@ class Picture {
   }
 
  private:
-  // One point of the line that connects the operations in the order in which they took effect.
+  // The page draws a line through the operations, in the order in which they took effect. A Step is
+  // one point on this line.
   struct Step {
     size_t index;   // position in the history
     int64_t x;      // the x-coordinate at which the line touches the operation's bar, in pixels
@@ -88,9 +89,10 @@ class Picture {
     return std::binary_search(result_.culprits.begin(), result_.culprits.end(), index);
   }
 
-  // Places the line that connects the operations in the order in which they took effect. The line
-  // must touch the bar of each operation, and must never run backwards in time. This leaves a range
-  // of possible points on each bar, and the function chooses the middle of the range.
+  // The page shows each operation as a bar on a time axis, and a line connects the bars in the
+  // order in which the operations took effect. This function chooses where the line touches each
+  // bar. The line must never run backwards in time, which leaves a range of possible points on each
+  // bar. The function takes the middle of that range.
   void place_path() {
     int64_t earliest = 0;
     int64_t value = options_.initial;
@@ -266,9 +268,10 @@ class Picture {
         escaped(label_of(op)));
   }
 
-  // Draws the line that connects the bars of the operations. The dots on the line are not drawn
-  // yet, but returned as SVG code. The caller draws the bars over the line, so that it does not
-  // cross their labels, and then the dots over the bars.
+  // Draws the line that connects the operations in the order in which they took effect. Each
+  // operation is shown as a bar, and has a dot on this line. The dots are only returned as SVG
+  // code, so that the caller can draw the bars first. The bars then cover the line, which keeps
+  // their labels readable, and the dots are on top.
   std::string append_path() {
     if (steps_.empty()) return {};
     out_ += "<path class=\"path\" d=\"";

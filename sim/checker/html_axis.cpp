@@ -34,8 +34,8 @@ Axis::Axis(const History& history, const std::vector<size_t>& shown, int64_t clo
   lay_out(history, shown);
 }
 
-// Returns the earliest time at which the operation can have been invoked, given the maximum clock
-// error.
+// Returns the earliest time at which the operation can have been invoked. The recorded time may be
+// wrong by up to clock_error_, so this much is subtracted.
 int64_t Axis::invoke_of(const Operation& op) const {
   const int64_t min = std::numeric_limits<int64_t>::min();
   return op.invoke_ns < min + clock_error_ ? min : op.invoke_ns - clock_error_;
@@ -55,8 +55,9 @@ size_t Axis::place_of(int64_t time) const {
   return static_cast<size_t>(found - places_.begin());
 }
 
-// Returns the median distance between neighbouring times on the axis, in nanoseconds. Pauses that
-// are much longer than this are drawn shorter, so that they do not fill the picture.
+// Returns the median length of the gaps on the time axis, in nanoseconds. A gap lasts from one
+// start or end of an operation to the next. Gaps that are much longer than the median are drawn
+// shorter, so that they do not fill the picture.
 uint64_t Axis::median_distance() const {
   std::vector<uint64_t> gaps;
   for (size_t i = 1; i < places_.size(); ++i) gaps.push_back(distance(places_[i - 1], places_[i]));
@@ -67,8 +68,8 @@ uint64_t Axis::median_distance() const {
 }
 
 void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
-  // ending[i] lists the operations that return at the time places_[i].time. Their bars end there,
-  // and must be wide enough for their labels.
+  // ending[i] lists the operations that return at the i-th point of the time axis. Each operation
+  // is drawn as a bar that ends at this point, and the bar must be wide enough for its label.
   std::vector<std::vector<size_t>> ending(places_.size());
   // The space to reserve at the right edge for the labels of operations that never returned.
   int64_t tail = 0;
@@ -91,10 +92,10 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
     for (const size_t index : ending[i]) {
       const int64_t needed = begin_of(history[index]) + label_width(history[index]);
       places_[i].end = std::max(places_[i].end, needed);
-      // The bar of this operation ends at `needed`, so that its label fits. Move the bars that
-      // begin at this time to the right, so that they do not overlap it. Skip this if the operation
-      // itself begins at this time, because moving its own left edge would leave no room for the
-      // label.
+      // This operation ends at places_[i].time, and its bar must reach the position `needed` so
+      // that its label fits. Other bars that begin at that time must not overlap it, so move them
+      // to the right. Skip this if the operation begins and ends at the same time, because its own
+      // left edge would move too, leaving no room for the label.
       if (invoke_of(history[index]) != places_[i].time) {
         places_[i].begin = std::max(places_[i].begin, needed);
       }

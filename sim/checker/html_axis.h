@@ -18,18 +18,18 @@ class Axis {
  public:
   struct Place {
     int64_t time;
-    // The x-coordinate at which the bars of operations that are invoked at this time begin, in
-    // pixels.
+    // Each operation is drawn as a bar. If an operation is invoked at `time`, its bar begins at
+    // this x-coordinate, in pixels.
     int64_t begin;
-    // The x-coordinate at which the bars of operations that return at this time end, in pixels. It
+    // If an operation returns at this time, its bar ends at this x-coordinate, in pixels. It
     // usually equals `begin`. It lies further right if an operation is invoked and returns at the
     // same instant, because that bar still needs room for its label.
     int64_t end;
   };
 
-  // Creates an axis for the operations in `shown`, which are positions in the history. The recorded
-  // times may be wrong by up to `clock_error` nanoseconds, so each bar is extended by this much on
-  // both sides.
+  // Creates a time axis on which operations are drawn as bars. `shown` lists these operations, as
+  // indexes into `history`. The recorded times may be wrong by up to `clock_error` nanoseconds, so
+  // each bar is extended by this much on both sides.
   Axis(const History& history, const std::vector<size_t>& shown, int64_t clock_error);
 
   // Returns the x-coordinate at which the operation's bar begins, in pixels.

@@ -12,7 +12,8 @@ namespace tally::sim::checker_html {
 // Returns a number and its noun, in the singular or the plural: "1 operation", "2,000 operations".
 std::string counted(uint64_t count, std::string_view thing);
 
-// Returns the label in the bar of an operation, such as "+5 → 17".
+// Returns a short label for an operation, such as "+5 → 17". The HTML page draws each operation as
+// a bar on a timeline, with this label inside.
 std::string label_of(const Operation& op);
 // Returns the minimum width of an operation's bar, in pixels. The bar must be wide enough for its
 // label.

@@ -59,12 +59,11 @@ class NameTable {
   // The slots of the hash table. Each slot holds the number of a counter, or kEmpty. The number of
   // slots is a power of two, and at most half of the slots are in use.
   std::vector<uint32_t> slots_;
-  // For each counter, the position of its first operation in the history. The table reads the
-  // counter's name from this operation, so it need not store a copy of the name.
+  // For each counter, the position of its first operation in the history. That operation contains
+  // the counter's name, so the hash table need not store a copy of the name.
   std::vector<uint32_t> firsts_;
-  // The number of the counter that the previous lookup returned. Neighbouring operations often use
-  // the same counter, so number_of() checks this one first, which often saves computing a hash
-  // value.
+  // The previous result of number_of(). Neighbouring operations often use the same counter, so
+  // number_of() tries this counter first. If the name matches, it need not compute a hash.
   uint32_t last_ = 0;
 };
 
@@ -79,8 +78,8 @@ class Loader {
   Loader(const History& history, const CheckOptions& options, CounterOps& ops, Explanation& why)
       : history_(history), options_(options), ops_(ops), why_(why) {}
 
-  // Converts one operation. Returns false if its answer is impossible, whatever the other
-  // operations did.
+  // Converts the operation at `index` in the history into the checker's own form. Returns false if
+  // its answer is impossible, no matter what the other operations did.
   bool load(uint32_t index) {
     const Operation& op = history_[index];
     switch (op.status) {
@@ -142,10 +141,10 @@ class Loader {
     return true;
   }
 
-  // Records what a rejected increment proves about the counter's value. For example, an increment
-  // by 5 with the bounds 0 and 10 succeeds at any value from -5 to 5. If it was rejected, the value
-  // was outside this range. A missing bound is replaced by the limit of a 64-bit integer, which
-  // covers overflows.
+  // Records what a rejected increment proves about the counter's value. For example, take "add 5 if
+  // the result is between 0 and 10". This succeeds at any value from -5 to 5. So if it was
+  // rejected, the value was outside this range. If the increment has no bounds of its own, the
+  // limits of a 64-bit integer apply, because an overflow is rejected too.
   bool load_rejected(uint32_t index) {
     const Operation& op = history_[index];
     const Wide low = std::max<Wide>(Wide{lower_of(op)} - op.delta, kValueMin);

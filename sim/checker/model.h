@@ -24,8 +24,8 @@ inline constexpr int64_t kTimeMax = std::numeric_limits<int64_t>::max();
 inline constexpr int64_t kValueMin = std::numeric_limits<int64_t>::min();
 inline constexpr int64_t kValueMax = std::numeric_limits<int64_t>::max();
 
-// A successful operation. An increment changed the counter from the value `pre` to the value
-// `post`. For a get or an increment by 0, `pre` equals `post`.
+// A successful increment or read. The counter had the value `pre` before the operation, and `post`
+// after it. For a read or an increment by 0, the two values are equal.
 struct Completed {
   int64_t pre;
   int64_t post;
@@ -38,10 +38,10 @@ struct Completed {
 
 // An increment that the server rejected, because the new value would have been out of bounds.
 //
-// A rejection tells us which values the counter did not have. For example, an increment by 5 with
-// the bounds 0 and 10 succeeds at any value from -5 to 5. If it was rejected, the counter was
-// outside this range. forbidden_low and forbidden_high are the ends of the range, both inclusive.
-// If the increment could never succeed, the range is empty (low > high).
+// A rejection tells us which values the counter did not have. For example, "add 2 if the result is
+// between 5 and 10" succeeds if the counter is between 3 and 8. So a rejection rules out the values
+// from 3 (forbidden_low) to 8 (forbidden_high), both inclusive. An increment that could never
+// succeed rules out nothing, and has forbidden_low > forbidden_high.
 struct Rejected {
   int64_t forbidden_low;
   int64_t forbidden_high;
@@ -63,7 +63,8 @@ struct Ambiguous {
   uint32_t index;  // position in the history
 };
 
-// The operations on one counter, with a separate list for each kind of outcome.
+// The operations on one counter, in three lists: those that succeeded, those that were rejected,
+// and those whose outcome is unknown.
 struct CounterOps {
   const History* history = nullptr;
   std::string_view name;

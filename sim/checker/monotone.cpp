@@ -61,9 +61,9 @@
 
 namespace tally::sim::checker {
 
-// Fills pool_ with the increments whose outcome is unknown, sorted by invocation time. An increment
-// is left out if it cannot have succeeded, because it would exceed its bound even at the initial
-// value.
+// Fills pool_ with the increments whose outcome is unknown, sorted by invocation time. Leaves out
+// those that cannot have succeeded, such as "add 5, but do not exceed 12" on a counter that starts
+// at 10 and only grows.
 void MonotoneSolver::load_pool() {
   pool_.reserve(ops_.ambiguous.size());
   for (const Ambiguous& op : ops_.ambiguous) {
@@ -71,8 +71,8 @@ void MonotoneSolver::load_pool() {
                                         : static_cast<uint64_t>(op.delta);
     const uint64_t upper = height(upside_down_ ? op.lower : op.upper);
     const uint64_t lower = height(upside_down_ ? op.upper : op.lower);
-    // Skip an increment that would exceed its upper bound even at the counter's initial value. The
-    // counter only grows here, so such an increment can never have succeeded.
+    // Skip an increment that can never have succeeded. Even from the initial value, it would take
+    // the counter above the client's upper bound, and this counter only grows.
     if (upper < initial_ || delta > upper - initial_) continue;
     pool_upper_min_ = std::min(pool_upper_min_, upper);
     pool_upper_max_ = std::max(pool_upper_max_, upper);
@@ -97,8 +97,8 @@ void MonotoneSolver::load_pool() {
 bool MonotoneSolver::sweep() {
   uint64_t at = initial_;
   // The latest invocation time among the operations visited so far, and the position of that
-  // operation. The loop uses them to check that the order of the values agrees with the order in
-  // time.
+  // operation. The loop visits the operations in the order in which they took effect, so none of
+  // the remaining ones may have returned before this time.
   int64_t invoke_max = kTimeMin;
   uint32_t latest_item = 0;
   for (uint32_t p = 0; p < item_count_; ++p) {
@@ -108,11 +108,12 @@ bool MonotoneSolver::sweep() {
       if (pool_.empty()) return explain_unproduced(p, at);
       gaps_.push_back({.item = p, .from = at, .to = pre(p)});
     }
-    // The counter's values show that operation `p` took effect after all operations visited so far.
-    // That is impossible if `p` returned before one of them was invoked.
+    // The loop takes the operations in the order of the counter's values, so `p` must have taken
+    // effect after all those before it. That is impossible if `p` had already returned when one of
+    // them was invoked.
     //
-    // Reads of the same value may take effect in any order. They cause no false alarm here, because
-    // the loop visits them in the order of their invocation.
+    // Several reads of the same value could have taken effect in any order. They are sorted by
+    // invocation time, so they never fail this check because of each other.
     if (op.ret < invoke_max) return explain_order(latest_item, p);
     if (op.invoke > invoke_max) {
       invoke_max = op.invoke;
@@ -137,16 +138,17 @@ bool MonotoneSolver::sweep() {
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
   const bool at_end = gap.item == item_count_;
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
-    // Skip this refused increment, because it tells us nothing new. It proves that the counter had
-    // reached `gap.to` when the increment returned. The caller has already taken this into account
-    // in `limit`.
+    // Skip this refused increment. Its refusal proves only that the counter had reached the value
+    // `gap.to` by the time that the increment returned. That is nothing new: `limit` is the
+    // deadline for reaching this value, and the caller has computed it with this refusal in mind.
     --*next_late;
   }
   while (*next_late > 0 && refusals_[late_[*next_late - 1]].high >= gap.from) {
     const Refusal& refusal = refusals_[late_[--*next_late]];
-    // A refused increment proves that the counter had reached a certain value by a certain time.
-    // Skip it if stages_ already has a stricter requirement. For example, "at least 7 by time 10"
-    // makes "at least 5 by time 20" unnecessary, because the counter only grows.
+    // This increment was refused because the counter was too high. That gives a requirement such as
+    // "the counter was at least 5 by time 20". Skip it if stages_ already has a stricter one, such
+    // as "at least 7 by time 10". The counter only grows, so the stricter requirement implies the
+    // other.
     if (refusal.ret >= limit && !stages_.empty()) continue;
     limit = refusal.ret;
     stages_.push_back({.from = gap.from,
@@ -157,18 +159,19 @@ void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) 
   }
 }
 
-// Fills stages_ with the rises of the counter that unanswered increments must explain, such as "the
-// counter rose from 5 to 8 by time 100". A rise shows when one operation leaves the value 5 and the
-// next one finds 8. It can also show when an increment is refused because the counter is too high.
+// Fills stages_ with the rises of the counter that unanswered increments must explain. For example,
+// one operation leaves the value 5, and the next one finds 8. An increment that is refused because
+// the counter is too high can also reveal a rise.
 //
-// The function works from the last rise to the first, because the time limit of a rise depends on
-// all later operations.
+// Each rise must be complete by a certain time, which depends on all later operations. So the
+// function works from the last rise to the first.
 Answer MonotoneSolver::plan_stages() {
   size_t next_late = late_.size();
   const uint64_t top = height_after(item_count_);
   // A refused increment can prove that the counter kept rising after the last successful operation.
-  // For example, that operation returned 5, but an increment by 1 with the upper bound 8 was
-  // refused. Increments with an unknown outcome must then have raised the counter to at least 8.
+  // Suppose that this operation returned 5, and that "add 1, but do not exceed 8" was refused. The
+  // refusal shows that the counter had reached at least 8. Only unanswered increments can explain
+  // the rise from 5 to 8.
   if (!late_.empty() && refusals_[late_.back()].high >= top) {
     const uint64_t goal = refusals_[late_.back()].high + 1;
     uint64_t ceiling = goal;
@@ -200,10 +203,10 @@ Answer MonotoneSolver::plan_stages() {
   return check_bounds();
 }
 
-// Checks whether the bounds of the unanswered increments are simple enough for this algorithm.
-// Returns kOk if both of the following are true:
-// - All lower bounds are too low to matter.
-// - All upper bounds are too high to matter, or they are all equal.
+// An increment can have a lower and an upper bound for the counter's new value. This algorithm
+// handles only simple bounds. Returns kOk if both of these are true for the unanswered increments:
+// - No lower bound could have caused an increment to be rejected.
+// - The same holds for the upper bounds, or they are all equal.
 //
 // Otherwise returns kNotApplicable, and the slower search in search.h must judge the counter.
 Answer MonotoneSolver::check_bounds() const {
@@ -213,14 +216,14 @@ Answer MonotoneSolver::check_bounds() const {
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 
-// Chooses unanswered increments that explain all rises of the counter in stages_, and stores them
-// in filling_. If there are no such increments, or if the budget runs out, the function writes an
-// explanation to why_.
+// For each rise of the counter in stages_, chooses unanswered increments that add up to it. A rise
+// from 5 to 8, for example, could come from +1 and +2. Stores the chosen increments in filling_. If
+// no choice works, or if the search reaches its limit on work or memory, writes the reason to why_.
 Answer MonotoneSolver::fill() {
   if (stages_.empty()) return Answer::kOk;
-  // Look for a simple violation first: the counter has jumped above the upper bounds of all
-  // increments with an unknown outcome. For example, if all of them have the upper bound 10, they
-  // cannot explain a jump from 5 to 12.
+  // Look for a simple violation first: the counter has jumped higher than any unanswered increment
+  // may take it. For example, if each of them says "add 1, but not above 10", they cannot explain a
+  // jump from 5 to 12.
   for (const Stage& stage : stages_) {
     if (!pool_.empty() && stage.is_exact() && stage.low > pool_upper_max_) {
       explain_bounds(stage);
@@ -234,13 +237,13 @@ Answer MonotoneSolver::fill() {
   return answer;
 }
 
-// Chooses unanswered increments that explain the rises of the counter in `stages`. The function
-// uses one of two algorithms:
+// Each element of `stages` is a rise of the counter that no successful operation has caused. This
+// function chooses unanswered increments that add up to each rise. It uses one of two algorithms:
 // - fill_chain() is fast, but needs deltas that divide one another, such as 1, 10 and 100.
-// - fill_any() accepts any deltas, but must know exactly how far the counter rose each time.
+// - fill_any() accepts any deltas, but needs the exact size of each rise.
 //
-// Returns kNotApplicable if neither can be used. The search in search.h must then judge the
-// counter.
+// Returns kNotApplicable if neither can be used. The general search in search.h must then check the
+// counter's history.
 Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& budget,
                                    Filling& filling, FillFailure& failure) const {
   if (is_divisibility_chain(pool_)) return fill_chain(stages, pool_, budget, filling, failure);
@@ -250,10 +253,11 @@ Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& bud
   return fill_any(stages, pool_, budget, filling, failure);
 }
 
-// Appends the linearization to `order`. It is built in three steps:
-// 1. Take the successful operations in the order of their values.
-// 2. Wherever the value jumps, insert the unanswered increments that explain the jump.
-// 3. Insert each refused increment at a point where the counter's value explains the refusal.
+// Appends the operations to `order`, in a sequence that fits all their answers. It is built in
+// three steps:
+// 1. Sort the successful operations by the counter's value.
+// 2. Wherever the value jumps, insert the unanswered increments that make up the difference.
+// 3. Insert each refused increment at a point where it would have taken the counter out of bounds.
 void MonotoneSolver::write(Linearization& order) const {
   Linearization base;
   Linearization& out = refusals_.empty() ? order : base;

@@ -1,5 +1,5 @@
-// Decides whether the history of a counter is linearizable, if the counter only grows or only
-// falls. That is, all increments that may have succeeded must have the same sign.
+// The linearizability check for a counter that only grows or only falls. It requires that all
+// increments that may have succeeded have the same sign.
 #pragma once
 
 #include "sim/checker/budget.h"

@@ -77,9 +77,9 @@ bool MonotoneSolver::explain_never_reached(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(item(p).index);
-  // The two operations prove the violation on their own only if the increment must have been
-  // refused because the counter was too high. That is certain if the counter started at refusal.low
-  // or above, since it was then never too low. Otherwise the proof needs further operations.
+  // Do the refused increment and operation `p` prove the violation on their own? They do if the
+  // counter started at refusal.low or above. It was then never too low for the increment, so the
+  // refusal must mean that it was too high. Otherwise, the proof needs further operations.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
@@ -92,8 +92,8 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
 // enough for it. For example, an increment by 1 with the lower bound 5 was refused after a read had
 // returned 7.
 //
-// item(below) is the first successful operation that left the counter high enough, that is, at
-// refusal.low or above.
+// `below` is the number of successful operations that left the counter too low. So item(below) is
+// the first one that left it high enough.
 void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
   why_.blame(refusal.index);
   std::string proof;
@@ -120,7 +120,8 @@ void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below)
 }
 
 // Returns the part of an error message that says how we know that the counter reached the value
-// stage.low. An example is "client 3 seq 7 (...) was refused, so the value had passed 9 by then".
+// stage.low. For example, if an increment is refused only when the counter is above 9, the text may
+// be "client 3 seq 7 (...) was refused, so the value had passed 9 by then".
 std::string MonotoneSolver::explain_goal(const Stage& stage) {
   if (stage.is_exact() && stage.item < item_count_) {
     why_.blame(item(stage.item).index);
@@ -135,18 +136,18 @@ std::string MonotoneSolver::explain_goal(const Stage& stage) {
   return fmt::format("the value {} must be reached", value_at(stage.low));
 }
 
-// Describes the successful operation that left the counter at the value stage.from, for use in an
-// error message. Returns "its starting value" if there is no such operation, because the counter
-// still had its initial value.
+// Describes how the counter got the value stage.from, for use in an error message. Returns the text
+// of the successful operation that produced this value, or "its starting value" if the counter
+// began with it.
 std::string MonotoneSolver::explain_from(const Stage& stage) {
   if (stage.item == 0) return "its starting value";
   why_.blame(item(stage.item - 1).index);
   return words(item(stage.item - 1).index);
 }
 
-// Returns the part of an error message that says by when the counter must have risen, such as
-// "before client 3 seq 7 (...) returned", with a space in front. Returns an empty string if `stage`
-// has no time limit.
+// `stage` describes a rise of the counter. Returns the deadline of this rise as text for an error
+// message, such as " before client 3 seq 7 (...) returned", with the leading space. Returns an
+// empty string if there is no deadline.
 std::string MonotoneSolver::explain_limit(const Stage& stage) {
   if (stage.limit == kTimeMax) return {};
   for (uint32_t p = stage.item; p < item_count_; ++p) {
@@ -162,10 +163,12 @@ std::string MonotoneSolver::explain_limit(const Stage& stage) {
   return fmt::format(" by time {}", stage.limit);
 }
 
-// Returns the first stage that the explanation of a violation has to mention. Often the last few
-// stages are impossible on their own, and the earlier ones would only make the message longer. So
-// the function tests the last 1, 2, 4, ... stages up to `last`, until they prove to be impossible.
-// It returns 0 if these quick tests prove nothing.
+// Returns the first stage that the message about a violation has to mention. Each stage is a rise
+// of the counter that unanswered increments must account for.
+//
+// Often the last few stages are impossible on their own, so the message can omit the earlier ones.
+// The function tests the last 1, 2, 4, ... stages up to `last`, until they prove impossible. It
+// returns 0 if these quick tests prove nothing.
 // REQUIRES: the stages from 0 to `last` cannot be satisfied together.
 uint32_t MonotoneSolver::first_stage_to_fail(uint32_t last) const {
   CheckOptions options;
@@ -223,8 +226,9 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
       value_at(stages_[first].from), unanswered);
 }
 
-// Writes the explanation for a counter that jumped higher than the unanswered increments could have
-// raised it. For example, it jumped to 12, but all these increments have the upper bound 10.
+// Writes the error text for a jump in the counter's value that goes beyond the bounds of all
+// unanswered increments. For example, the counter jumped to 12, but none of these increments may
+// raise it above 10.
 void MonotoneSolver::explain_bounds(const Stage& stage) {
   const std::string goal = explain_goal(stage);
   const std::string from = explain_from(stage);

@@ -1,5 +1,6 @@
-// The class that implements solve_monotone(), which judges counters that only grow or only fall.
-// The comment at the top of monotone.cpp explains the algorithm.
+// The class that implements solve_monotone(). That function checks whether the clients got correct
+// answers from a counter that only grows or only falls. The comment at the top of monotone.cpp
+// explains the algorithm.
 //
 // The member functions are spread over three files: refusals.cpp handles rejected increments,
 // monotone_explain.cpp describes violations in words, and monotone.cpp contains everything else.
@@ -18,14 +19,14 @@ namespace tally::sim::checker {
 
 inline constexpr uint64_t kHeightMax = ~uint64_t{0};
 
-// An increment that the server refused, because the new value would have been out of bounds. For
-// example, an increment by 1 with the bounds 1 and 8 succeeds at any value from 0 to 7. If it was
-// refused, the counter must have been outside this range.
+// An increment that the server refused, because the new value would have been out of bounds. The
+// refusal shows that the counter was not between `low` and `high`. For example, if the new value
+// must be from 11 to 20, an increment by 1 is refused only if the old value is not from 10 to 19.
 //
-// `low` and `high` are the ends of the range, stored as unsigned numbers (see
-// MonotoneSolver::height()).
+// `low` and `high` are stored as unsigned numbers (see MonotoneSolver::height()).
 struct Refusal {
-  // Why the increment was refused. It would have succeeded at any value from `low` to `high`.
+  // Why the increment was refused. Its bounds allow it only while the counter is between `low` and
+  // `high`, both inclusive.
   // - kEarly: the counter was still below `low`.
   // - kLate: the counter was already above `high`.
   // - kFree: the counter can never be in this range, so the increment would be refused at any time.
@@ -47,7 +48,8 @@ struct Gap {
   uint64_t to;    // the value from which this operation starts, as a height
 };
 
-// Judges one counter. Each instance can be used for only one call of solve().
+// Checks whether the operations on one counter are linearizable. The counter must only grow or only
+// fall. Call solve() only once on each instance.
 class MonotoneSolver {
  public:
   MonotoneSolver(const CounterOps& ops, Budget& budget, Explanation& why)
@@ -82,13 +84,13 @@ class MonotoneSolver {
   int64_t value_at(uint64_t height) const {
     return static_cast<int64_t>((upside_down_ ? ~height : height) ^ (uint64_t{1} << 63));
   }
-  // Returns successful operation number `p`. The operations are sorted by the value that the
-  // counter had before them, and numbered from 0.
+  // Returns the successful operation at position `p`, counted from 0. The operations are sorted by
+  // the value that the counter had before them.
   const Completed& item(uint32_t p) const { return ops_.completed[keys_[p].slot]; }
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(item(p).post); }
-  // Returns the value that the counter has after the first `count` successful operations, as an
-  // unsigned number (see height()). If `count` is 0, this is the initial value.
+  // Returns the counter's value after the first `count` successful operations, converted to an
+  // unsigned number by height(). If `count` is 0, this is the initial value.
   uint64_t height_after(uint32_t count) const { return count == 0 ? initial_ : post(count - 1); }
   std::string words(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return upside_down_ ? "falls" : "grows"; }
@@ -126,35 +128,35 @@ class MonotoneSolver {
   Budget& budget_;
   Explanation& why_;
   const bool upside_down_;
-  // The initial value of the counter. It is stored as the unsigned number that height() returns, so
-  // that the same code can handle growing and falling counters.
+  // The initial value of the counter, converted to an unsigned number by height(). The conversion
+  // makes a falling counter look like a growing one, so that the same code can handle both.
   uint64_t initial_ = 0;
   uint32_t item_count_ = 0;
   std::vector<SortKey> keys_;  // one for each successful operation, sorted by value
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // The smallest and the greatest upper bound among the increments in pool_, as unsigned numbers
-  // (see height()). If the two are equal, all these increments have the same upper bound, which
-  // makes the history easier to judge.
+  // The smallest and the greatest upper bound of the unanswered increments in pool_, converted to
+  // unsigned numbers by height(). If the two differ, this solver may have to leave the history to
+  // the slower search in search.h.
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
-  // True if the lower bounds of the increments in pool_ can be ignored, because even the counter's
-  // initial value is high enough for all of them. The counter only grows, so all later values are
-  // high enough, too.
+  // An increment can have a lower bound, and is refused if the new value would be below it. True if
+  // this cannot happen to any of the unanswered increments in pool_: even the counter's initial
+  // value is high enough for them, and the counter only grows.
   bool pool_lower_harmless_ = true;
   std::vector<Gap> gaps_;
   std::vector<Refusal> refusals_;
   // The increments that the server refused because the counter had already grown too large for
-  // them. For example, an increment by 5 with the upper bound 10 is refused once the counter is
-  // above 5. The elements are positions in refusals_, sorted by Refusal::high.
+  // them. For example, an increment by 3 with the upper bound 10 is refused once the counter is
+  // above 7. The elements are positions in refusals_, sorted by this threshold (Refusal::high).
   std::vector<uint32_t> late_;
   // deadlines_[p] is the time by which the first p successful operations must have taken effect.
   // The vector is empty if no increment was refused.
   //
-  // For example, suppose that these operations raise the counter to 5. A read that returned 7 must
-  // come after them, and so must an increment that was refused because the counter was above 7. The
-  // deadline is the earliest time at which any such later operation returned.
+  // For example, the first 3 operations raise the counter to 5, and a read returns 7 at time 100.
+  // The read must come after them, so deadlines_[3] is at most 100. An increment that was refused
+  // because the counter was above 7 sets a deadline in the same way. The earliest deadline counts.
   std::vector<int64_t> deadlines_;
   std::vector<Stage> stages_;
   Filling filling_;

@@ -1,7 +1,8 @@
 // Handles the increments that the server refused, for a counter that only grows or only falls. A
 // refusal says something about the counter's value: if an increment by 1 with the upper bound 10 is
-// refused, the value was at least 10. This file draws such conclusions, and inserts the refused
-// increments into the linearization. The comment at the top of monotone.cpp explains the method.
+// refused, the value was at least 10. This file draws such conclusions, and finds a place for each
+// refused increment in the order in which the operations took effect. The comment at the top of
+// monotone.cpp explains the method.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,9 +11,9 @@
 
 namespace tally::sim::checker {
 
-// Returns the position of the first successful operation that left the counter at `h` or above, or
-// item_count_ if there is none. Use item() to get the operation at this position.
-// REQUIRES: `h` is a counter value that height() has converted to an unsigned number.
+// Finds the first successful operation that left the counter at `h` or above. Returns its index for
+// item(), or item_count_ if there is none.
+// REQUIRES: `h` is a counter value in the unsigned form that height() returns.
 uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   uint32_t low = 0;
   uint32_t high = item_count_;
@@ -28,11 +29,11 @@ uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
 }
 
 // Fills refusals_, and guesses why each increment was refused: because the counter was too low, or
-// because it was too high. The guess is "too low" whenever that is possible. settle_refusals()
-// corrects wrong guesses later.
+// because it was too high. The guess is "too low" if the counter's initial value was too low for
+// the increment. settle_refusals() corrects wrong guesses later.
 //
-// If neither reason is possible, the refusal is a violation. The function then writes an
-// explanation and returns false.
+// If the counter can never have been too low or too high, the refusal is a violation. The function
+// then writes an explanation and returns false.
 bool MonotoneSolver::classify_refusals() {
   refusals_.reserve(ops_.rejected.size());
   for (const Rejected& op : ops_.rejected) {
@@ -56,9 +57,9 @@ bool MonotoneSolver::classify_refusals() {
 }
 
 // Fills deadlines_ with the times by which the successful operations must have taken effect.
-// Refused increments can set such deadlines. For example, if a refusal at time 100 proves that the
-// counter was above 5, the increment from 5 to 6 must have taken effect by time 100. The function
-// collects these refusals in late_.
+// Refused increments can set such deadlines. For example, an increment by 1 with the upper bound 6
+// is refused at time 100. So the counter was above 5, and the increment from 5 to 6 must have taken
+// effect by time 100. The function collects these refusals in late_.
 //
 // Returns false and explains the violation if an operation was invoked only after its deadline.
 bool MonotoneSolver::compute_deadlines() {
@@ -77,8 +78,10 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_.size();
-  // Looks for refused increments that prove that the counter was above `h`. If one of them returned
-  // before `deadline`, its return becomes the new deadline.
+  // An increment that was refused for exceeding its bound shows how high the counter already was.
+  // This function looks for refusals that prove that the counter was above `h`. It lowers
+  // `deadline`, the time by which the counter must have passed `h`, to the earliest time at which
+  // one of them returned.
   auto take_thresholds_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_[--next]];
@@ -92,25 +95,25 @@ bool MonotoneSolver::compute_deadlines() {
   deadlines_[item_count_] = deadline;
   for (uint32_t p = item_count_; p-- > 0;) {
     // A refused increment can set a deadline for operation `p`. Suppose that `p` found the counter
-    // at 5, and a refusal at time 100 proves that the counter was above 5. The counter only grows,
-    // so `p` must have taken effect by time 100.
+    // at 5, and "add 1, up to at most 10" was refused by time 100. The counter must then have
+    // reached 10. It only grows, so `p` must have taken effect by time 100.
     take_thresholds_above(pre(p));
     if (item(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
     deadline = std::min(deadline, item(p).ret);
-    // Do the same for the operations before `p`. They may have left a lower value than `p` found,
-    // such as 5 instead of 8, because unanswered increments can lie in between. So a refusal that
-    // proves that the counter was above 5 sets a deadline for them, although it may set none for
-    // `p`.
+    // Refused increments can also set a deadline for the operations before `p`. Suppose that these
+    // operations left the counter at 5, and a refusal at time 100 proves that it was above 5. Then
+    // they must have taken effect by time 100. The check for `p` above can miss this refusal,
+    // because increments without an answer may have raised the counter further before `p`.
     take_thresholds_above(height_after(p));
     deadlines_[p] = deadline;
   }
   return true;
 }
 
-// Decides why each increment was refused: because the counter was still too low (kEarly), or
-// because it was already too high (kLate). Returns kViolation if neither reason fits the other
-// operations. Returns kNotApplicable if the case is too hard for this fast algorithm. The search in
-// search.h must then decide.
+// An increment is refused if its result would be outside its bounds. For each refused increment,
+// this function decides whether the counter was still too low (kEarly) or already too high (kLate).
+// Returns kViolation if neither reason fits the other operations. Returns kNotApplicable if the
+// case is too hard for this fast algorithm. The search in search.h must then decide.
 Answer MonotoneSolver::settle_refusals() {
   if (refusals_.empty()) return Answer::kOk;
   for (;;) {
@@ -155,9 +158,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // `reached` is the operation that made the counter too high for the refused increment. It can
-    // be missing only if fill() has a bug. It is safe to ignore that here, because
-    // verify_linearization() will later reject the wrong order.
+    // `reached` is the operation that made the counter too high for the refused increment. Such an
+    // operation always exists, unless fill() has a bug. Skipping the increment is safe even then:
+    // if the resulting order of operations is wrong, verify_linearization() rejects it later.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);

@@ -44,22 +44,24 @@
 namespace tally::sim::checker {
 namespace {
 
-// How many states the beam search keeps after each step if the history has no unanswered
-// increments. Such a history has few possible orders, so two states are usually enough. If the
-// search gets stuck, it tries again with more.
+// The beam search keeps only the most promising states after each step. This is how many it keeps
+// at first for a history in which every increment was answered. Such a history has few possible
+// orders, so two states are usually enough. If the search gets stuck, it tries again with more.
 constexpr size_t kWidthMinCertain = 2;
-// The maximum beam width, which is the number of states that the beam search keeps after each step.
-// If the search gets stuck even with this width, an exhaustive search takes over.
+// The search for a valid order of the operations first keeps only the most promising states after
+// each step (beam search). This is the most that it may keep. If it gets stuck even with this many,
+// an exhaustive search takes over.
 constexpr size_t kWidthMax = size_t{1} << 14;
 constexpr size_t kSnapshotCountMax = 256;
 // Each time that the exhaustive search has processed this many states, it calls tidy_up() to report
 // progress and to free memory.
 constexpr size_t kStatesPerTidying = 1024;
 
-// How the beam search or the exhaustive search ended:
-// - kFound: it found a linearization.
-// - kProvenEmpty: it proved that there is no linearization.
-// - kLost: the beam search gave up, so the exhaustive search must decide.
+// How a search for a linearization ended:
+// - kFound: it found one.
+// - kProvenEmpty: it proved that there is none.
+// - kLost: the quick beam search, which follows only the most promising states, gave up. The
+//   exhaustive search must now decide.
 // - kBudget: the search reached its limit on states or memory.
 enum class PassEnd : uint8_t { kFound, kProvenEmpty, kLost, kBudget };
 
@@ -80,8 +82,8 @@ class Search {
         space_(ops, budget) {}
 
   Answer run(Linearization& order) {
-    // No client got an answer, so no answer can be wrong. `order` stays empty, which means that no
-    // operation took effect.
+    // If no client got an answer, no answer can be wrong. Add nothing to `order`: it is then valid
+    // to assume that no operation took effect.
     if (space_.ops().empty()) return Answer::kOk;
     const size_t order_begin = order.size();
     space_.make_start(final_);
@@ -91,8 +93,9 @@ class Search {
     }
     space_.write_trail(final_.states[0].trail, order);
     forget_trails(final_);
-    // Reserve a quarter of the budget for the exhaustive search, which follows if the beam search
-    // cannot decide.
+    // A fast search that skips unpromising states (beam search) runs first. If it cannot decide, an
+    // exhaustive search follows. Together, they may visit only a limited number of states, so
+    // reserve a quarter of these for the exhaustive search.
     const uint64_t rest = budget_.states_left() / 4;
     budget_.set_aside(rest);
     PassEnd end = run_beams(order);
@@ -111,17 +114,18 @@ class Search {
   }
 
  private:
-  // A copy of the search's states after `depth` steps. The search can return to it when it gets
-  // stuck. `complete` is true if the search had skipped no possibility up to that step.
+  // A point to which the search can return when it gets stuck. `layer` holds the states that it had
+  // reached after `depth` steps. `complete` is true if these are all possible states, because the
+  // search had not yet skipped any to save time.
   struct Snapshot {
     Layer layer;
     size_t depth;
     bool complete;
   };
 
-  // Frees the records of which operations led to the states in `layer`. The states themselves
-  // remain usable, and the search keeps recording the operations that it applies after them.
-  // REQUIRES: the caller has already saved the order that led to these states.
+  // Each state has a trail, which lists the operations that led to it. This function frees the
+  // trails. The states in `layer` remain usable, and continue with empty trails.
+  // REQUIRES: the caller has already saved the operations that led to these states.
   void forget_trails(Layer& layer) {
     space_.reset_trails();
     for (State& state : layer.states) state.trail = 0;
@@ -129,17 +133,17 @@ class Search {
 
   bool spend(uint64_t state_count = 1) { return budget_.spend(state_count); }
 
-  // Returns how much of the budget it costs to try combinations of unanswered increments in
-  // `state`. The cost can be high, because expand_directed() pairs every operation that could come
-  // next with every group of equal increments.
+  // Estimates the work of trying combinations of unanswered increments in `state`, so that it can
+  // be counted against the search's limit on work. It can be a lot of work, because the search
+  // pairs every operation that could come next with every group of equal increments.
   uint64_t several_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
-  // Makes the state in layer_ the new starting point of the search, which will never go back to an
-  // earlier state. The function appends the operations that led to the state to `order`, and
-  // deletes all snapshots.
+  // Makes the current state the new starting point of the search, and appends the operations that
+  // led to it to `order`. The search will never backtrack beyond this state, so the saved copies of
+  // earlier states (snapshots_) are deleted.
   // REQUIRES: layer_ has exactly one state, and every valid order of the operations goes through
   // it.
   void make_final(size_t depth, Linearization& order) {
@@ -152,9 +156,9 @@ class Search {
     while (!snapshots_.empty()) drop_last_snapshot();
   }
 
-  // Reports progress, and frees memory if necessary. The search records which operations led to
-  // each state. When these records grow large, the function deletes the records of states that the
-  // search has dropped.
+  // Reports progress, and frees memory if necessary. The search remembers the order of operations
+  // for every possibility that it tries. When this takes much memory, the function deletes the
+  // orders that the search has abandoned.
   void tidy_up() {
     budget_.settled(layer_.states[0].next - layer_.states[0].pending_count);
     if (!space_.trails_are_many()) return;
@@ -163,11 +167,11 @@ class Search {
     space_.keep_trails(layers);
   }
 
-  // Checks whether a state in layer_ has put all answered operations into a valid order. If so,
-  // appends this order to `order` and returns true.
+  // Returns true if one of the search's current states (layer_) has put all answered operations
+  // into a valid order. In that case, also appends this order to `order`.
   //
-  // The exhaustive search also calls this function when its budget runs out, in case its very last
-  // step has found a solution.
+  // This is also called when the exhaustive search has to give up, in case its very last step has
+  // found a solution.
   bool is_found(Linearization& order) const {
     for (const State& state : layer_.states) {
       if (!space_.is_done(state)) continue;
@@ -177,15 +181,16 @@ class Search {
     return false;
   }
 
-  // Runs the beam search, which keeps only the most promising states after each step. Whenever it
-  // gets stuck, it goes back and tries again with more states. It ends when it finds a
-  // linearization, proves that there is none, or gives up.
+  // Runs the beam search. It builds possible orders of the operations step by step, and keeps only
+  // the most promising ones after each step. Whenever it gets stuck, it goes back and tries again,
+  // keeping more of them. It ends when it finds a linearization, proves that there is none, or
+  // gives up.
   PassEnd run_beams(Linearization& order) {
     space_.copy(final_, layer_);
     size_t depth = 0;
-    // The furthest step at which the search has got stuck so far. After getting stuck, the search
-    // goes back and keeps more states per step, which is slow. Once it has passed this step, it
-    // returns to the normal number of states.
+    // The greatest depth at which the search has got stuck so far. After getting stuck, the search
+    // goes back and follows more alternatives at once, which is slow. Once it is past this depth,
+    // it returns to the normal number of alternatives.
     size_t trouble_depth = 0;
     size_t attempt_count = 0;
     bool complete = !space_.has_ambiguous();
@@ -230,8 +235,9 @@ class Search {
     snapshots_.push_back({{}, depth, complete});
     space_.copy(layer_, snapshots_.back().layer);
     if (!space_.is_full()) return;
-    // There was not enough memory for the new snapshot. Drop it, free some older ones, and
-    // continue. Losing snapshots is safe: if the search gets stuck, it just has to go back further.
+    // There was not enough memory for this copy of the search's state. Drop it, free some older
+    // copies, and continue. This is safe, because the copies serve only for backtracking: with
+    // fewer of them, the search just has to go back further.
     drop_last_snapshot();
     space_.set_full(false);
     thin_out_snapshots();
@@ -254,9 +260,10 @@ class Search {
     snapshots_.pop_back();
   }
 
-  // Takes the search back by at least `distance` steps after it has got stuck. The function
-  // restores the newest snapshot that is old enough, or final_ if there is none. It also resets
-  // `*depth` and `*complete` to the values that they had at that point.
+  // Takes the search back by at least `distance` steps after it has got stuck. The search saves its
+  // position now and then in snapshots_, and this function restores the newest copy that is old
+  // enough. Without such a copy, it goes back as far as possible, to final_. `*depth` and
+  // `*complete` get their values from that point, too.
   void go_back(size_t distance, size_t* depth, bool* complete) {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
@@ -267,12 +274,12 @@ class Search {
     *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
   }
 
-  // Advances the search by one step: fills next_layer_ with the states that can follow those in
-  // layer_. Returns false if the budget ran out.
+  // Advances the search for a valid order of the operations by one step: computes next_layer_ from
+  // layer_. Returns false if the checker has reached its limit of work or memory.
   //
-  // Some answers can be explained only by combining several unanswered increments, which is slow.
-  // If `several` is true, the function always tries such combinations. Otherwise it tries them only
-  // when it finds no other way to continue.
+  // A counter's value can sometimes be explained only by combining several increments whose outcome
+  // is unknown. Trying such combinations is slow. If `several` is true, the function always tries
+  // them. Otherwise it tries them only when it is stuck.
   bool expand_beam(size_t width, bool several) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -283,8 +290,8 @@ class Search {
     const size_t state_count = layer_.states.size();
     const uint32_t spent_cap = spent_cap_of(next_layer_, width);
     for (size_t s = 0; s < layer_.states.size(); ++s) {
-      // expand_directed() below can append new states to layer_. The first loop has not seen these
-      // states, so call expand_completed() for them here.
+      // This loop can append new states to layer_, through expand_directed(). The previous loop has
+      // called expand_completed() only for the original states, so call it for the new ones here.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
       if (layer_.states[s].spent_count >= spent_cap) continue;
       if (several && !spend(several_cost(layer_.states[s]))) return false;
@@ -298,10 +305,10 @@ class Search {
     return true;
   }
 
-  // Returns how many unanswered increments a new state may use and still be worth creating. The
-  // search keeps only the `width` states that have used the fewest. For example, if `width` is 3
-  // and the states in `layer` have used 0, 1, 2 and 5, the result is 2. There is no limit while
-  // `layer` has fewer than `width` states.
+  // Returns the highest cost at which a new search state is still worth creating. A state's cost is
+  // the number of unanswered increments that it assumes to have taken effect. The search keeps only
+  // the `width` cheapest states in `layer`. For example, if `width` is 3 and the costs are 0, 1, 2
+  // and 5, the result is 2. There is no limit while `layer` has fewer than `width` states.
   uint32_t spent_cap_of(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
     spent_counts_.clear();
@@ -311,9 +318,9 @@ class Search {
     return *last;
   }
 
-  // Runs the exhaustive search, which tries every possible next operation in every state. It starts
-  // from the state in final_ instead of the beginning of the history, because every valid order is
-  // known to go through that state.
+  // Runs the exhaustive search, which tries every possible next operation at every step. It does
+  // not start at the beginning of the history, but at final_. That is a point which every valid
+  // order of the operations is already known to pass through.
   PassEnd run_exact(Linearization& order) {
     while (!snapshots_.empty()) drop_last_snapshot();
     space_.free(layer_);
@@ -345,8 +352,9 @@ class Search {
     return PassEnd::kProvenEmpty;
   }
 
-  // Returns the state in layer_ that has come furthest through the history, which is the one with
-  // the latest State::limit. If the search fails, the message to the user describes this state.
+  // Returns the current search state that has come furthest through the history. Progress is
+  // measured by State::limit, the earliest return time of the operations that the state has yet to
+  // apply. If the search fails, the message to the user describes this state.
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {
@@ -373,12 +381,12 @@ class Search {
     return rest;
   }
 
-  // Returns a few operations that contradict each other, or an empty list if it finds none. They
-  // are used to explain a violation to the user. The function ignores the operations in
-  // `beginning`, which already have a valid order.
+  // Returns a few operations that contradict each other, to explain a violation to the user.
+  // Returns an empty list if none are found. The operations in `beginning` are ignored, because
+  // they already have a valid order.
   //
-  // It first examines the history up to the time at which the search got stuck. Only if it finds
-  // nothing there does it include later operations.
+  // The function first examines the history only up to the time at which the search for a valid
+  // order failed. If this reveals no contradiction, it includes later operations.
   std::vector<uint32_t> find_contradiction_behind(const Linearization& beginning) const {
     const CounterOps rest = ops_from_final(beginning);
     const State& state = furthest();
@@ -414,9 +422,9 @@ class Search {
                               found.size() == 1 ? "has no place" : "cannot all be true");
   }
 
-  // Explains a violation by saying where the search got stuck: at which time, at which value of the
-  // counter, and which operations it could not add to its order. This is the fallback for cases in
-  // which the checker cannot name a few operations that contradict each other.
+  // Explains a violation by saying where the search for a valid order of the operations got stuck.
+  // The text gives the time, the counter's value, and the operations that could not come next. This
+  // is the fallback for when the checker cannot name a few operations that contradict each other.
   void explain_where_stuck(bool in_the_middle) {
     const State& state = furthest();
     const std::vector<SearchOp>& ops = space_.ops();
@@ -465,18 +473,18 @@ class Search {
   const CounterOps& input_;
   const size_t beam_width_;
   const size_t width_min_;
-  // The search saves a snapshot of its states once every this many steps. If it gets stuck, it can
-  // continue from a snapshot instead of starting again.
+  // The number of steps between two saved copies of the search's states. If the search gets stuck,
+  // it can continue from such a copy instead of starting again.
   const size_t snapshot_distance_;
-  // How many steps the search goes back when it gets stuck for the first time. If it gets stuck
-  // again at the same point, it goes back further each time.
+  // How many steps the search for a valid order of the operations undoes when it reaches a dead
+  // end. The number doubles each time that the search gets stuck at the same point again.
   const size_t back_min_;
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
-  // The earliest state to which the search can still go back. Every valid order of the operations
-  // is known to go through this state, so the operations before it have already been written to the
-  // result. The layer contains no other state.
+  // Holds a single state: the earliest one to which the search can still go back. Every valid order
+  // of the operations is known to go through this state, so the operations before it have already
+  // been written to the result.
   Layer final_;
   size_t final_depth_ = 0;
   Layer layer_;

@@ -6,12 +6,12 @@
 namespace tally::sim {
 namespace {
 
-// The maximum number of operations in the picture of a history. The picture of a linearizable
-// history may have up to twice as many: this many operations that took effect, plus others that did
-// not, such as failed ones.
+// Limits how many operations are drawn in the diagram of a history. With a violation, at most
+// kShownMax are drawn. Without one, the limit is 2 * kShownMax, of which at most kShownMax are
+// operations that took effect.
 constexpr size_t kShownMax = 300;
-// If there is a violation, the picture shows at most this many operations before and after each
-// operation that is involved in it.
+// Limits the size of the picture of a history that is not linearizable. Around each operation that
+// is involved in the violation, at most this many earlier and this many later operations are drawn.
 constexpr size_t kAroundMax = 40;
 
 // Chooses which operations to draw for a history without a violation. The picture shows the

@@ -11,20 +11,22 @@
 
 namespace tally::sim {
 
-// The operations to show in the picture, which all belong to one counter. Each operation is given
-// by its position in the history.
+// The part of a history that is drawn in the checker's HTML report. All its operations belong to
+// one counter, and each is given by its position in the history.
 struct Segment {
   std::string_view counter;
   std::vector<size_t> shown;  // sorted by invocation
-  // The first operations of the linearization, in the order in which they took effect. The picture
-  // connects them with a line. Empty if the verdict is not kOk.
+  // If the checker has found a valid order of the operations, this is the beginning of that order.
+  // The drawing of the history connects these operations with a line. Empty if the verdict is not
+  // kOk.
   std::vector<size_t> path;
   size_t counter_op_count = 0;  // the number of operations on this counter in the whole history
   bool other_counters = false;  // true if the history has other counters, which are not drawn
 };
 
-// Chooses at most a few hundred operations to draw, all on the counter that the verdict is about.
-// `history` must outlive the result, because Segment::counter points into it.
+// Chooses the operations to show in a picture of the checker's `result`: at most a few hundred, all
+// on the same counter. `history` must outlive the returned Segment, because Segment::counter points
+// into it.
 Segment choose_segment(const History& history, const CheckResult& result);
 
 }  // namespace tally::sim

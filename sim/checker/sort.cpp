@@ -42,12 +42,14 @@ void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint
   for (const SortKey& key : from) to[cursors[digit(key)]++] = key;
 }
 
-// Sorts the keys by (pre, is_increment) in linear time, with a radix sort.
+// Sorts the keys by `pre`, the counter's value before the operation. For equal values, reads come
+// before increments. Takes linear time.
 // REQUIRES: all values of `pre` lie between `low` and `high`.
 void radix_sort(std::vector<SortKey>& keys, uint64_t low, uint64_t high) {
   // A radix sort begins with the least important criterion, so first move the reads before the
-  // increments. Then sort by each digit of `pre - low`, from the lowest to the highest. No pass
-  // undoes the work of the earlier ones, because keys with equal digits keep their order.
+  // increments. Then sort by the counter's value `pre`, one digit per pass, beginning with the
+  // lowest digit. Subtracting `low` from each value leaves fewer digits to sort. Keys with equal
+  // digits keep their order, so no pass undoes the earlier ones.
   std::vector<SortKey> other(keys.size());
   size_t get_count = 0;
   for (const SortKey& key : keys) get_count += key.is_increment == 0;
@@ -61,7 +63,7 @@ void radix_sort(std::vector<SortKey>& keys, uint64_t low, uint64_t high) {
   }
 }
 
-// Sorts each group of reads that returned the same value by invocation time.
+// Where several reads returned the same value, sorts them by their invocation time.
 // REQUIRES: `keys` is already sorted by counter value, so that these reads are next to each other.
 void order_gets(const std::vector<Completed>& completed, std::vector<SortKey>& keys) {
   auto invoked_before = [&](const SortKey& a, const SortKey& b) {

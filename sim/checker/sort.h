@@ -1,5 +1,6 @@
-// Two functions that sort the operations of a counter: one by value, and one by time. Both take
-// linear time for long histories.
+// Two functions that sort the operations on a counter. One sorts them by the value that the counter
+// had before each operation, and the other by the time at which each operation began. Both are
+// designed to be fast for long histories, where they usually take linear time.
 #pragma once
 
 #include <cstdint>
@@ -11,20 +12,20 @@ namespace tally::sim::checker {
 
 struct SearchOp;
 
-// The fields of a successful operation that are needed to sort it by value. The code sorts these
-// keys instead of the operations, because they are smaller and so faster to move.
+// The key for sorting a successful operation by the value that the counter had before it. The code
+// sorts keys instead of whole operations, because keys are smaller and so faster to move.
 struct SortKey {
   uint64_t pre;           // the value before the operation, as an unsigned number
   uint32_t is_increment;  // 1 for an increment, 0 for a read (get), so that reads come first
   uint32_t slot;          // the position of the operation in CounterOps::completed
 };
 
-// Sorts the successful operations by the value that the counter had before them, and writes the
-// result to `keys`. For example, the order could be: a read of 5, an increment from 5 to 7, a read
-// of 7. Reads of the same value are sorted by invocation time.
+// Sorts the successful operations by the counter value that each one started from, and writes the
+// result to `keys`. For example: a read of 5, an increment from 5 to 7, a read of 7. Reads of the
+// same value are sorted by invocation time.
 //
-// Set `upside_down` for a falling counter, to put the highest value first. The function takes
-// linear time for long histories that are roughly in the order of time.
+// Set `upside_down` for a falling counter, to put the highest value first. Long histories take
+// linear time, unless many reads of the same value have to be reordered.
 void sort_completed(const std::vector<Completed>& completed, bool upside_down,
                     std::vector<SortKey>& keys);
 

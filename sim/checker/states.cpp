@@ -13,11 +13,12 @@ namespace {
 
 // A special value for positions in lists. It means that there is no such element.
 constexpr size_t kNone = ~size_t{0};
-// Marks an element of scratch_pending_ whose operation has been applied. All marked elements are
-// later removed together, which is faster than removing them one by one.
+// When the search has executed an operation, it overwrites the operation's element in
+// scratch_pending_ with this value. All such elements are later removed together, which is faster
+// than removing them one by one.
 constexpr uint32_t kTaken = ~uint32_t{0};
-// A Layer with more states than this gets a hash table for finding duplicate states. With fewer
-// states, it is fast enough to compare a new state with each of them.
+// Decides how a Layer, which is a set of search states, finds duplicates. Up to this many states,
+// it simply compares a new state with each of them. With more states, it uses a hash table.
 constexpr size_t kUnhashedMax = 16;
 
 // Returns a hash of a search state, for finding duplicates quickly. The hash covers the counter's
@@ -71,9 +72,9 @@ void StateSpace::load_ops(const CounterOps& ops) {
                     .kind = Kind::kRejected});
   }
   sort_by_invocation(ops_);
-  // Choose lateness_shift_. State::lateness is a sum of many times, which could overflow if they
-  // were added in nanoseconds. So each time is first shifted to the right, by just enough bits to
-  // keep the sum below 2^63.
+  // Choose lateness_shift_. State::lateness is a sum of the return times of many operations, which
+  // could overflow in nanoseconds. So each time is divided by 2^lateness_shift_ before it is added.
+  // Use the smallest shift that is sure to keep the sum below 2^63.
   uint64_t span = 0;
   for (const SearchOp& op : ops_) span = std::max(span, since_first_invoke(op.ret));
   const uint64_t share = (uint64_t{1} << 63) / std::max<uint64_t>(ops_.size(), 1);
@@ -116,17 +117,19 @@ void StateSpace::make_start(Layer& layer) {
   add_scratch(layer, 0);
 }
 
-// Applies to the new state (scratch_) all reads and rejected increments that can come next and fit
-// the counter's value. They do not change the value, so the search need not try them in different
-// orders. The function loops, because applying one operation can allow later ones to come next.
+// Applies reads and rejected increments to the new state (scratch_), if they can come next and
+// their results agree with the counter's value. They do not change the value, so the search need
+// not try them in different orders. The function loops, because applying one operation can allow
+// later ones to come next.
 void StateSpace::settle() {
   do {
     enable();
   } while (take_observers());
 }
 
-// Adds the operations that can now come next to scratch_pending_. Operation B can come next once
-// the search has applied every operation that returned before B was invoked.
+// Finds the operations that the search may now apply, and appends them to scratch_pending_. The
+// search may apply operation B once it has applied every operation that returned before B was
+// invoked.
 void StateSpace::enable() {
   if (!limit_holds_) {
     scratch_.limit = kTimeMax;
@@ -139,9 +142,9 @@ void StateSpace::enable() {
   }
 }
 
-// Applies to the new state (scratch_) the pending operations that only confirm the counter's value.
-// If the counter is 5, these are the reads that returned 5, and the rejected increments that must
-// fail at 5.
+// Applies the pending operations that leave the counter unchanged and fit its value in the new
+// state (scratch_). For example, the value 5 fits a read that returned 5, and an increment by 1
+// that was rejected because of its upper bound 5.
 //
 // Returns true if it applied any. If it returns false, scratch_candidates_ lists the successful
 // increments that can come next.
@@ -150,9 +153,9 @@ bool StateSpace::take_observers() {
     scratch_candidates_.resize(2 * scratch_pending_.size());
   }
   size_t match_count = 0;
-  // First collect the operations that might fit: those that found the counter at its current value,
-  // and all rejected increments. This loop avoids branches, to be fast. The second loop then looks
-  // at these operations more closely.
+  // First collect the operations that might take effect next. If the counter is 5, these are the
+  // operations that found it at 5, and all rejected increments. This loop is only a quick filter,
+  // without branches for speed. The second loop checks what it lets through.
   for (uint32_t i = 0; i < scratch_pending_.size(); ++i) {
     const SearchOp& op = ops_[scratch_pending_[i]];
     scratch_candidates_[match_count] = i;
@@ -187,20 +190,21 @@ void StateSpace::take_increment(uint32_t p) {
 }
 
 // Returns true if `state` and the new state (scratch_) have the same counter value, and have
-// applied the same answered operations. They may still differ in which unanswered increments they
-// have used.
+// applied the same operations. Increments whose clients never got an answer are not compared, so
+// the two states may differ in those.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
-  // Compare `lateness` first, because this rules out most states quickly. It is a sum over the
-  // increments that a state has applied, so it is equal whenever these increments are the same.
+  // Compare `lateness` first, because this rules out most states quickly. It is the sum of the
+  // return times of the increments that a state has applied. So two states with different sums
+  // cannot have applied the same increments.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Returns true if another state has used only unanswered increments that the new state (scratch_)
-// has used, too. For example, the other state has used +2, and the new state has used +2, +3 and
-// -3. The other state then still has every choice that the new state has.
+// Compares the unanswered increments that two states of the search have used up. Returns true if
+// those of the other state are a subset of those of the new state (scratch_). For example, {+2} is
+// a subset of {+2, +3, -3}. The other state then still has every choice that the new state has.
 //
 // used[c] is the number of increments from classes_[c] that the other state has used.
 bool StateSpace::spent_no_more(const uint32_t* used) const {
@@ -210,9 +214,9 @@ bool StateSpace::spent_no_more(const uint32_t* used) const {
   return true;
 }
 
-// Records that the new state (scratch_) has applied the operation at position `index` of the
-// history. If memory runs out, the function sets full_ instead, and add_scratch() later discards
-// the state.
+// Appends an operation to the list of operations that lead to the search state being built
+// (scratch_). `index` is the operation's position in the history. If memory runs out, the function
+// only sets the flag full_, which makes add_scratch() discard the state.
 void StateSpace::push_trail_op(uint32_t index) {
   if (trail_ops_.size() == trail_ops_.capacity() && !budget_.make_room(trail_ops_, 1)) {
     full_ = true;
@@ -221,17 +225,18 @@ void StateSpace::push_trail_op(uint32_t index) {
   trail_ops_.push_back(index);
 }
 
-// Reserves the memory for one more state in `layer`. The state has `pending_count` elements in
-// Layer::pending, and `candidate_count` elements in Layer::candidates. Returns false if there is
-// not enough memory.
+// Reserves memory in the vectors of `layer`, so that one more search state can be added. That state
+// needs `pending_count` elements in layer.pending, and `candidate_count` elements in
+// layer.candidates. Returns false if there is not enough memory.
 bool StateSpace::make_room(Layer& layer, size_t pending_count, size_t candidate_count) {
   return budget_.make_room(layer.states, 1) && budget_.make_room(layer.pending, pending_count) &&
          budget_.make_room(layer.candidates, candidate_count) &&
          budget_.make_room(layer.used, classes_.size()) && budget_.make_room(trails_, 1);
 }
 
-// Adds the new state (scratch_) to `layer`, unless is_surpassed() says that it is not worth
-// keeping. `parent` is the State::trail of the state from which the new one was built.
+// Adds the newly built search state (scratch_) to `layer`. Drops it instead if `layer` already has
+// a state that is at least as good, or too many similar ones (see is_surpassed()). `parent` is the
+// position in trails_ of the operations that led to the previous state.
 void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
   if (full_ || is_surpassed(layer)) {
     trail_ops_.resize(trail_begin_);
@@ -260,12 +265,11 @@ void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
   }
 }
 
-// Returns true if the new state (scratch_) is not worth adding to `layer`. This depends on its
-// variants: the states in `layer` that are the same except for the unanswered increments that they
-// have used. The new state is dropped in two cases:
-// - A variant is at least as good, because it still has every increment that the new state has
-//   left.
-// - The layer already has variant_count_max_ variants.
+// Returns true if the new search state (scratch_) is not worth adding to the states in `layer`.
+// Increments that got no answer may or may not have happened, so states can differ only in which of
+// them they have applied. Such states are called variants. The new state is not worth adding if:
+// - one of its variants can still apply every increment that the new state can, or
+// - `layer` already holds variant_count_max_ of its variants.
 bool StateSpace::is_surpassed(const Layer& layer) const {
   size_t variant_count = 0;
   auto surpasses = [&](size_t other) {
@@ -297,8 +301,9 @@ void StateSpace::put_into_table(Layer& layer, size_t s) const {
   layer.slots[slot] = static_cast<uint32_t>(s + 1);
 }
 
-// Rebuilds the hash table with which the layer finds duplicate states. The new table has room for
-// the number of states to double. A layer with only a few states gets no table.
+// Rebuilds the hash table that is used to find duplicates among `layer.states`. The new table has
+// room for twice as many states as there are now. If there are only a few states, no table is
+// built.
 void StateSpace::rebuild_table(Layer& layer) {
   layer.slots.clear();
   if (layer.states.size() <= kUnhashedMax) return;
@@ -312,9 +317,9 @@ void StateSpace::rebuild_table(Layer& layer) {
   for (size_t s = 0; s < layer.states.size(); ++s) put_into_table(layer, s);
 }
 
-// Begins a new state: copies state `s` of `layer` into scratch_. If the caller is about to apply
-// one of the pending operations, it passes that operation's position as `skip`, and the operation
-// is left out of scratch_pending_. Otherwise `skip` is kNone.
+// Begins to build a new search state in scratch_, as a copy of layer.states[s]. The state's pending
+// operations, which it has yet to apply, are copied to scratch_pending_. `skip` is the position of
+// one of them to leave out, because the caller is about to apply it. Pass kNone to copy all.
 void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   scratch_ = layer.states[s];
   const uint32_t* begin = layer.pending.data() + scratch_.pending_begin;
@@ -331,9 +336,11 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   trail_begin_ = static_cast<uint32_t>(trail_ops_.size());
 }
 
-// Returns true if an unanswered increment from classes_[c] can come next in state `s` of `layer`.
-// The increment must be unused, must have been invoked early enough, and must stay within its
-// bounds when it is added to `value`.
+// Returns true if the search can apply one more increment from classes_[c], a group of identical
+// unanswered increments, in state `s` of `layer`. This requires that:
+// - the group still has an unused increment,
+// - this increment was invoked no later than the state's time `limit`, and
+// - adding it to `value` respects the increment's lower and upper bound.
 bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const AmbiguousClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
@@ -341,17 +348,18 @@ bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value
          cls.admits(value);
 }
 
-// Applies one unanswered increment to the new state (scratch_): the oldest one in classes_[c] that
-// is still unused.
+// Applies one unanswered increment to scratch_, the search state that is being built. classes_[c]
+// is a group of interchangeable increments, and the function takes the oldest one that is still
+// unused.
 void StateSpace::use(size_t c) {
   push_trail_op(classes_[c].indexes[scratch_used_[c]++]);
   scratch_.value += classes_[c].delta;
   ++scratch_.spent_count;
 }
 
-// Returns the range [first, last) of the elements of classes_ that have the given delta. There can
-// be several, because increments with the same delta can have different bounds. The range is empty
-// if there are none.
+// Finds the groups of unanswered increments that add `delta`, and returns them as a range [first,
+// last) of positions in classes_. There can be several groups, because increments with different
+// bounds are kept apart. The range is empty if there is no such group.
 std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
   const auto low = std::lower_bound(
       classes_.begin(), classes_.end(), delta,
@@ -363,8 +371,8 @@ std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
 }
 
 // Returns true if the search can skip the increment `p`, because it is enough to try `other`. This
-// is the case if both make the same change, such as from 5 to 7, and `other` returned first. Any
-// valid order that continues with `p` stays valid when the two are swapped.
+// is the case if both make the same change, such as from 5 to 7, and `other` was answered earlier.
+// If an order of operations with `p` next is valid, it stays valid when the two are swapped.
 bool StateSpace::covers(uint32_t other, uint32_t p) const {
   const SearchOp& x = ops_[other];
   const SearchOp& y = ops_[p];
@@ -376,9 +384,9 @@ void StateSpace::expand_completed(const Layer& layer, size_t s, Layer& next) {
   const State& state = layer.states[s];
   const uint32_t* pending = layer.pending.data() + state.pending_begin;
   const uint32_t* candidates = layer.candidates.data() + state.candidate_begin;
-  // Choose the increments to try next. Increments that make the same change, such as from 5 to 7,
-  // are interchangeable. So it is enough to try the one that returned first, because it has the
-  // earliest deadline.
+  // Choose the increments to try next. If several make the same change, such as from 5 to 7, try
+  // only the one that was answered first. The others have more time to take effect, so they can
+  // wait.
   best_.clear();
   for (uint32_t c = 0; c < state.candidate_count; ++c) {
     const uint32_t i = candidates[c];
@@ -411,11 +419,11 @@ void StateSpace::expand_closure(Layer& layer, size_t s) {
   }
 }
 
-// Returns how many increments from classes_[c] add up to exactly `missing`. For example, if each
-// adds 2 and `missing` is 6, the result is 3.
+// Returns how many of the identical increments in classes_[c] add up to exactly `missing`. For
+// example, if each adds 2 and `missing` is 6, the result is 3.
 //
-// Returns 0 if state `s` of `layer` cannot reach this sum with these increments. It also returns 0
-// instead of 1, because expand_directed() has already tried single increments.
+// Returns 0 if state `s` of `layer` cannot reach this sum with two or more of these increments. A
+// single increment does not count, because expand_directed() has already tried that.
 uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128 missing) const {
   const AmbiguousClass& cls = classes_[c];
   const __int128 count = missing / cls.delta;
@@ -436,9 +444,9 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   const State state = layer.states[s];
   for (size_t i = 0; i < state.pending_count; ++i) {
     const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
-    // This loop uses unanswered increments to give an operation the counter value that it needs.
-    // That is unnecessary if the counter already has this value. Rejected increments are skipped,
-    // too, and are left to the exhaustive search (see expand_closure()).
+    // This loop applies unanswered increments to bring the counter to the value that `op` has seen.
+    // Skip `op` if the counter already has this value. Also skip rejected increments, which have
+    // seen no exact value. The exhaustive search handles them (see expand_closure()).
     if (op.kind == SearchOp::Kind::kRejected || op.pre == state.value) continue;
     const auto [low, high] = classes_of(__int128{op.pre} - state.value);
     if (low == high && !several) continue;
@@ -457,9 +465,12 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   }
 }
 
-// Tries to explain the `i`-th pending operation of state `s` with several unanswered increments.
-// For example, if the counter is 3 and the operation is a read that returned 9, the function may
-// try 2 + 2 + 2 and 1 + 5. It adds a new state for each combination that works.
+// Looks for several unanswered increments that together bring the counter to the value that an
+// operation saw. For example, if the counter is 3 and a read returned 9, the function may try 2 + 2
+// + 2 and 1 + 5. It adds a new search state for each combination that works.
+//
+// The function starts from state `s`. The operation is number `i` of those that are pending in this
+// state.
 void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
@@ -480,11 +491,11 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
 }
 
 // Creates a new state from state `s`: applies the unanswered increments in `batch`, and then the
-// `i`-th pending operation. For example, if the counter is 3, `batch` adds 2, and then a read that
-// returned 5 can follow.
+// `i`-th pending operation. For example, a batch that raises the counter from 3 to 5 can be
+// followed by a read that returned 5.
 //
-// The new state goes into `next` if the operation is an increment, and into `layer` if it is a
-// read.
+// If the operation is a read, the new state is added to `layer`, the set of states that contains
+// `s`. If it is an increment, the state is added to `next`, the set for the search's next step.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
@@ -572,18 +583,20 @@ void StateSpace::reset_trails() {
 }
 
 void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
-  // `places` has one element for each element of trails_. At first, it only marks the trails that
-  // are still in use with a 1. These trails are then moved to the front of trails_, and `places`
-  // records their new positions.
+  // Remove the unused elements of trails_, the records of which operations led to each state.
+  // `places` serves two purposes in turn:
+  // 1. places[i] is set to 1 if trails_[i] is still in use.
+  // 2. When that element is moved towards the front of trails_, places[i] is set to its new
+  //    position.
   std::vector<uint32_t> places;
   if (!budget_.make_room(places, trails_.size())) return;
   places.assign(trails_.size(), 0);
   for (const Layer* layer : layers) {
     for (const State& state : layer->states) places[state.trail] = 1;
   }
-  // Also keep the ancestors of each marked trail, because they hold its earlier operations. A
-  // parent always comes before its children in trails_, so one pass from back to front marks them
-  // all.
+  // A trail is a list of operations whose beginning is stored in its parent trail. So if a trail is
+  // kept, all its ancestors must be kept too. A parent always comes before its children in trails_,
+  // so one pass from back to front finds them all.
   for (size_t t = trails_.size(); t-- > 1;) {
     if (places[t] != 0) places[trails_[t].parent] = 1;
   }

@@ -42,10 +42,10 @@ namespace tally::sim::checker {
 struct SearchOp {
   enum class Kind : uint8_t { kIncrement, kGet, kRejected };
 
-  // The counter's value before and after the operation.
+  // For a successful operation: the counter's value before and after it.
   //
-  // For a rejected increment, the fields have another meaning: the increment would have succeeded
-  // at any value from `pre` to `post`, so the counter must have been outside this range.
+  // For a rejected increment: the lowest and the highest counter value at which it would have
+  // succeeded. Since it was rejected, the counter must have been outside this range.
   int64_t pre;
   int64_t post;
   int64_t invoke;
@@ -53,18 +53,18 @@ struct SearchOp {
   uint32_t index;  // position in the history
   Kind kind;
 
-  // Returns true if this operation does not change the counter, and would get its recorded answer
-  // when the counter is `value`. This applies to a read that returned `value`, and to a rejected
-  // increment that must fail at `value`.
+  // Returns true if this operation changes nothing, and its answer fits a counter that has this
+  // `value`. There are two such cases: a read that returned `value`, and a rejected increment that
+  // would have taken the counter from `value` out of bounds.
   bool observes(int64_t value) const {
     if (kind == Kind::kGet) return pre == value;
     return kind == Kind::kRejected && (value < pre || value > post);
   }
 };
 
-// A group of unanswered increments with the same delta and the same bounds. They are
-// interchangeable, so the search always takes the oldest unused one, and only has to remember how
-// many it has used. `invokes` and `indexes` list the increments from the oldest to the newest.
+// A group of unanswered increments that add the same delta and have the same lower and upper limit
+// for the counter. They are interchangeable, so the search uses them from the oldest to the newest,
+// and only has to remember how many it has used. The two vectors below are in this order.
 struct AmbiguousClass {
   int64_t delta;
   int64_t lower;
@@ -72,7 +72,7 @@ struct AmbiguousClass {
   std::vector<int64_t> invokes;   // the invocation time of each increment
   std::vector<uint32_t> indexes;  // the position of each increment in the history
 
-  // Returns true if an increment from `value` would stay within the bounds.
+  // Returns true if adding `delta` to `value` gives a result from `lower` to `upper`.
   bool admits(int64_t value) const {
     const __int128 sum = __int128{value} + delta;
     return lower <= sum && sum <= upper;
@@ -82,27 +82,30 @@ struct AmbiguousClass {
 // A state of the search: the operations that have taken effect so far, and the resulting value of
 // the counter.
 //
-// Each state has two lists of operations that could come next. They are stored outside the state,
-// in the vectors Layer::pending and Layer::candidates, which many states share. The `_begin` and
-// `_count` fields say which part of each vector belongs to this state.
+// Each state also has two lists:
+// - Pending: the operations that were invoked early enough to come next.
+// - Candidates: the pending increments that are possible at the counter's current value.
+//
+// Many states store their lists together in the vectors Layer::pending and Layer::candidates. The
+// `_begin` and `_count` fields say which part of each vector belongs to this state.
 struct State {
   int64_t value = 0;
-  // Only operations that were invoked by this time can come next. It is the earliest return time
-  // among the operations that the state has not applied yet. For example, if one of them returned
-  // at time 100, an operation that was invoked at time 120 must wait for it.
+  // The earliest return time among the operations that have not been applied yet. The search may
+  // apply an operation next only if it was invoked by this time. For example, if an unapplied
+  // operation returned at time 100, it must come before one that was invoked at time 120.
   int64_t limit = 0;
-  // The sum of the return times of the successful increments that this state has applied, scaled
-  // down to prevent an overflow. When the beam search must drop states, it prefers to keep those
-  // with a small sum. They have applied the most urgent increments first, which leaves more
-  // possible orders for the rest.
+  // Helps the search to choose which states to keep when it has too many: lower is better. It is
+  // the sum of the return times of the successful increments that this state has applied, scaled
+  // down to prevent an overflow. Applying the increments that returned earliest gives a low sum,
+  // and leaves the most freedom to order the rest.
   uint64_t lateness = 0;
-  // The first operation that was invoked too late to come next, that is, after `limit`. It is a
-  // position in StateSpace::ops(), which is sorted by invocation time, so all operations after it
-  // must wait, too.
+  // The position in StateSpace::ops() of the first operation that was invoked after the time
+  // `limit`. This operation cannot be applied yet. Neither can those after it, because the list is
+  // sorted by invocation time.
   uint32_t next = 0;
   uint32_t spent_count = 0;  // how many increments with an unknown outcome have taken effect
-  // The position in StateSpace::trails_ of the record that says which operations led to this state,
-  // and in what order.
+  // Identifies the sequence of operations that led to this state. It is an index into
+  // StateSpace::trails_, where these sequences are stored.
   uint32_t trail = 0;
   uint32_t pending_count = 0;
   uint32_t candidate_count = 0;
@@ -110,24 +113,25 @@ struct State {
   size_t candidate_begin = 0;  // position in Layer::candidates
 };
 
-// The states that the search has reached after the same number of steps. Each step applies one
-// successful increment. After three steps, for example, every state has applied three of them,
-// though not necessarily the same three. No state is stored twice.
+// The checker searches for a valid order of the operations, and applies one successful increment in
+// each step. A layer holds the states that it has reached after a given number of steps. In layer
+// 3, for example, every state has applied three increments, though not necessarily the same three.
+// No state is stored twice.
 struct Layer {
   std::vector<State> states;
-  // For each state, the operations that have not taken effect yet, but were invoked early enough to
-  // come next. The list of state 0 comes first, then the list of state 1, and so on. Each element
-  // is a position in StateSpace::ops().
+  // For each state, the operations that could take effect next. An operation is listed once all
+  // operations that returned before it began have taken effect. The list of state 0 comes first,
+  // then the list of state 1, and so on. Each element is a position in StateSpace::ops().
   std::vector<uint32_t> pending;
-  // For each state, the pending increments that fit its counter value and so can be applied next.
-  // If the value is 5, for example, an increment by 2 fits only if it returned 7.
+  // For each state, the increments that can be applied next, because their result fits the state's
+  // counter value. If the value is 5, for example, an increment by 2 fits only if it returned 7.
   //
-  // The list of state 0 comes first, then the list of state 1, and so on. Each element is a
-  // position in that state's part of `pending`.
+  // This vector holds the list of state 0, then that of state 1, and so on. An element n means the
+  // operation at position n of the same state's list in `pending`.
   std::vector<uint32_t> candidates;
-  // A table that says how many unanswered increments each state has used. It has one row for each
-  // state, and one column for each group of equal increments (AmbiguousClass). The table is stored
-  // row by row.
+  // Each state of the search assumes that some unanswered increments have taken effect. This table
+  // says how many. It has one row for each element of `states`, and one column for each group of
+  // equal increments (AmbiguousClass). It is stored row by row.
   std::vector<uint32_t> used;
   // A hash table for finding duplicates among `states` quickly. Each slot holds a position in
   // `states` plus 1, or 0 if the slot is free. While there are only a few states, the table stays
@@ -137,57 +141,57 @@ struct Layer {
   void clear();
 };
 
-// Creates the states that the search for a linearization visits: the initial state, and the
-// successors of any given state. A state is the set of operations that have been applied to the
-// counter so far.
+// Creates the states for the checker's search for a valid order of the operations. A state says
+// which operations have been applied to the counter so far. The class creates the initial state,
+// and the states that can follow any given state.
 //
-// The class also records the order in which each state's operations were applied. When a state
-// contains all answered operations, its order is the linearization.
+// It also records the order of the operations that led to each state. Once a state contains all
+// answered operations, this order is the result of the search: the linearization.
 class StateSpace {
  public:
-  // Prepares a search over the operations in `ops`. The memory that the states and their recorded
-  // orders need is charged to `budget`.
+  // Prepares a search for a valid order of the operations in `ops`. The memory that the search
+  // needs counts against the limit in `budget`.
   // REQUIRES: `budget` outlives this object.
   StateSpace(const CounterOps& ops, Budget& budget);
 
   const std::vector<SearchOp>& ops() const { return ops_; }
   bool has_ambiguous() const { return !classes_.empty(); }
-  // Returns the number of groups of increments with an unknown outcome. Increments are in the same
-  // group if they have the same delta and the same bounds.
+  // Returns how many different kinds of increments there are among those with an unknown outcome.
+  // Two increments are of the same kind if they have the same delta and the same bounds.
   size_t class_count() const { return classes_.size(); }
 
   // Returns true if memory has run out. The search may then have lost states that lead to a
   // solution, so finding no linearization does not prove a violation.
   bool is_full() const { return full_; }
   void set_full(bool full) { full_ = full; }
-  // Returns how much unusually slow work was done since the last call, such as comparing long
-  // lists. The unit is the time of one ordinary search step, so that the caller can charge the
-  // result to its budget.
+  // Returns how much unusually slow work, such as comparing long lists, was done since the last
+  // call. A result of 3 means that the work took about as long as 3 ordinary search steps. The
+  // caller counts it towards the search's limit on steps.
   uint64_t take_extra_work();
 
-  // Limits the number of states that differ only in which unanswered increments they have used. For
-  // example, one state explains a rise of 5 with 2 + 3, and another with a single 5. There can be
-  // very many such states, so the fast beam search keeps only a few. The exhaustive search needs
-  // all of them, and uses kNoLimit, which is the default.
+  // Limits how many search states are kept that differ only in which unanswered increments they
+  // assume took effect. For example, if the counter rose by 5, one state may assume +2 and +3, and
+  // another a single +5. There can be very many such states, so the fast, incomplete search keeps
+  // only a few. The exhaustive search needs them all, and uses the default, kNoLimit.
   static constexpr size_t kNoLimit = ~size_t{0};
   void set_variant_count_max(size_t count) { variant_count_max_ = count; }
 
-  // Fills `layer` with the first state of the search, in which the counter has its initial value.
-  // Early operations that only confirm this value, such as reads that returned it, are applied at
-  // once.
+  // Puts the first state of the search into `layer`. In this state, the counter has its initial
+  // value. Operations that can come first and leave this value unchanged, such as reads that
+  // returned it, have already been applied.
   void make_start(Layer& layer);
-  // Returns true if all answered operations have taken effect in this state. The search is then
-  // finished, because the order in which they took effect is a linearization.
+  // Returns true if the search is finished: on its way to `state`, it has applied every operation
+  // that got an answer. The order in which it applied them is a linearization.
   bool is_done(const State& state) const {
     return state.next == ops_.size() && state.pending_count == 0;
   }
 
-  // For state `s` of `layer`, finds the successful increments that can take effect next, and adds
-  // the resulting states to the layer `next`.
+  // Takes one step of the search from layer.states[s]. For each successful increment that can take
+  // effect next, adds the resulting state to `next`.
   void expand_completed(const Layer& layer, size_t s, Layer& next);
-  // Tries every unanswered increment that can come next in state `s` of `layer`, and creates a new
-  // state for each. The new states go into `layer` itself, because only a successful increment
-  // leads to the next layer.
+  // Tries every unanswered increment that can come next in state `s`, and adds each resulting state
+  // to `layer`. A layer holds states that have applied the same number of successful increments.
+  // Unanswered increments do not count, so the new states belong in the same layer as `s`.
   void expand_closure(Layer& layer, size_t s);
   // Assumes that an increment with an unknown outcome took effect, but only where this explains the
   // answer to another operation. For example, suppose that the counter is 3 in state `s`, and that
@@ -197,9 +201,9 @@ class StateSpace {
   // is a get, the state is added to `layer`. If `several` is true, the function also tries to reach
   // the value with several equal increments, or with two different ones.
   void expand_directed(Layer& layer, size_t s, bool several, Layer& next);
-  // Keeps only the `width` most promising states of the layer, and drops all others. The best
-  // states are those that have used the fewest increments with an unknown outcome. If two states
-  // have used equally many, the one with the smaller State::lateness is better.
+  // Keeps only the `width` most promising search states in `layer`, and drops all others. The best
+  // states are those that have used the fewest increments with an unknown outcome. A tie goes to
+  // the state whose successful increments returned earlier (see State::lateness).
   void cut(Layer& layer, size_t width);
 
   // Makes `to` a copy of `from`. If there is not enough memory, `to` stays unchanged, and is_full()
@@ -208,34 +212,37 @@ class StateSpace {
   // Frees the memory of the layer and leaves it empty.
   void free(Layer& layer);
 
-  // Appends the operations that led to a state to `order`, in the order in which they took effect.
-  // `trail` is the state's State::trail.
+  // Finds the operations that led to the state whose State::trail is `trail`. Appends them to
+  // `order`, in the order in which they took effect.
   void write_trail(uint32_t trail, Linearization& order) const;
-  // Deletes all records of which operations led to which state. Afterwards, the caller must set
-  // State::trail to 0 in every state that it still uses, because that field refers to these
-  // records.
+  // Deletes all trails, which record the operations that led to each state. Afterwards, the caller
+  // must set State::trail to 0 in every state that it still uses, because that field would refer to
+  // a deleted trail.
   void reset_trails();
-  // Returns true if it is time to call keep_trails(), because the records of which operations led
-  // to which state have grown large.
+  // Returns true if the trails have grown large. A trail records the operations that led to a
+  // state. The caller should then call keep_trails(), which deletes those that are no longer
+  // needed.
   bool trails_are_many() const { return trails_.size() + trail_ops_.size() > trail_count_many_; }
-  // Frees memory by deleting the records of which operations led to which state. Only the records
-  // for the states in `layers` are kept.
+  // Frees memory by deleting the trails that are no longer needed. A trail lists the operations
+  // that led to a search state. Only the trails of the states in `layers` are kept.
   void keep_trails(const std::vector<Layer*>& layers);
 
  private:
-  // Records which operations led to a state, and in what order. To save memory, a trail continues
-  // an earlier trail and stores only the new operations. For example, "A, B, C" is stored as a link
-  // to "A, B", plus C. The earlier trail is trails_[parent], and the new operations are the range
-  // [begin, end) of trail_ops_.
+  // A trail is the sequence of operations by which the search has reached a state. To save memory,
+  // it stores only what it adds to an earlier trail. For example, "A, B, C" is stored as a link to
+  // "A, B", plus C.
+  //
+  // The earlier trail is trails_[parent]. The added operations are the range [begin, end) of
+  // trail_ops_.
   struct Trail {
     uint32_t parent;
     uint32_t begin;
     uint32_t end;
   };
 
-  // A short series of increments with an unknown outcome, such as "+2, +2, +2" or "+2, +5". It
-  // consists of `first_count` increments from classes_[first_class], followed by one increment from
-  // classes_[second_class]. If `second_class` is kNone, there is no second part.
+  // A short series of increments with an unknown outcome, such as "+2, +2, +2" or "+2, +5". Each
+  // element of classes_ is a group of equal increments. The series takes `first_count` increments
+  // from the group `first_class`, and then one from the group `second_class`, unless that is kNone.
   struct Batch {
     size_t first_class;
     uint32_t first_count;
@@ -266,16 +273,18 @@ class StateSpace {
   void add_several(Layer& layer, size_t s, size_t i, Layer& next);
   void add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
 
-  // The search does not clean up trails_ and trail_ops_ until they together have more than this
-  // many entries. Before that, a clean-up would free too little memory to be worth the time.
+  // trails_ and trail_ops_ record the orders of operations that the search has tried. It deletes
+  // unused entries only when the two together have more than this many entries. Before that, a
+  // clean-up would free too little memory to be worth the time.
   static constexpr size_t kTrailCountMany = size_t{1} << 16;
 
   const int64_t initial_;
   Budget& budget_;
   bool full_ = false;
   mutable uint64_t extra_work_ = 0;  // measured in words of memory that were read or copied
-  // When trails_ and trail_ops_ together have more entries than this, trails_are_many() returns
-  // true, and the search deletes the entries that it no longer needs.
+  // The size at which the search cleans up trails_ and trail_ops_, which record the orders of
+  // operations that it has tried. When the two together have more entries than this, it deletes
+  // those that it no longer needs (see trails_are_many()).
   size_t trail_count_many_ = kTrailCountMany;
   size_t variant_count_max_ = kNoLimit;
   std::vector<SearchOp> ops_;  // sorted by (invoke, ret, index)
@@ -285,26 +294,26 @@ class StateSpace {
   std::vector<AmbiguousClass> classes_;  // sorted by (delta, lower, upper)
   std::vector<Trail> trails_;            // element 0 is an empty order, with which all others begin
   std::vector<uint32_t> trail_ops_;
-  // The new state that is being built. The other members whose names begin with scratch_ hold the
-  // lists that belong to this state.
+  // The next state of the search, while it is being built. Its lists, such as its pending
+  // operations, are in the other members whose names begin with scratch_.
   State scratch_;
-  // True if scratch_.limit is up to date. That field holds the earliest return time in
-  // scratch_pending_, so enable() must compute it again after the operation with this time has been
-  // removed.
+  // True if scratch_.limit is up to date. That field caches the earliest time at which an operation
+  // in scratch_pending_ ends. Removing that operation from the list clears this flag, and enable()
+  // then computes the time again.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
-  // The successful increments that could come next in the state that is being built (scratch_).
-  // Each element is a position in scratch_pending_. Only the first scratch_.candidate_count
-  // elements are valid.
+  // The successful increments that the search could apply next to scratch_, the state that it is
+  // building. Each element is a position in scratch_pending_. Only the first
+  // scratch_.candidate_count elements are valid.
   std::vector<uint32_t> scratch_candidates_;
   std::vector<uint32_t> scratch_used_;
   // Temporary buffers. They are members only so that their memory is reused between calls.
   std::vector<uint32_t> best_;
   std::vector<uint32_t> ranking_;
   Layer kept_;
-  // The size that trail_ops_ had when the search began to build the new state (scratch_). If the
-  // state is discarded, trail_ops_ is cut back to this size, which removes the operations that were
-  // recorded for it.
+  // The position in trail_ops_ where the operations of the state that is being built (scratch_)
+  // begin. If this state is discarded, its operations are removed by cutting trail_ops_ back to
+  // this position.
   uint32_t trail_begin_ = 0;
 };
 

@@ -1,7 +1,7 @@
 // Two functions that check the input and the output of the history checker. validate_history checks
-// whether a history is well-formed, and verify_linearization checks whether a linearization is
-// correct. They share no code with the checker's algorithms, so a bug in these algorithms cannot
-// hide itself.
+// that a history is well-formed. verify_linearization checks that the order of operations which the
+// checker has found is correct. They share no code with the checker's algorithms, so that the same
+// bug cannot both produce a wrong result and approve it.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -47,10 +47,12 @@ std::string operation_error(const Operation& op) {
   return {};
 }
 
-// A fast test that nearly all histories pass. Returns true if each operation has a greater sequence
-// number than its client's previous one, and was invoked after that one had returned. In that case,
-// no sequence number is reused, and no operations of a client overlap. If the test fails, the
-// slower checks must decide, because the history may just be out of order.
+// Returns true if the history lists each client's operations in order: each has a greater sequence
+// number than the previous one, and was invoked after that one had returned. This quickly proves,
+// for nearly all histories, that no client reuses a sequence number or has overlapping operations.
+//
+// False does not mean that the history is invalid, because it may just be unsorted. The slower
+// checks must then decide.
 bool lanes_are_in_order(const History& history) {
   // Describes the most recent operation of one client. `goes_on` is false if that operation never
   // returned, in which case the client must not start another one.
@@ -97,7 +99,7 @@ size_t first_duplicate(const History& history, std::vector<size_t>& order) {
 
 // Finds two operations of the same client that overlap in time. Returns their positions in the
 // history, the greater one first, or (kNone, kNone) if there are none. If it finds several such
-// pairs, it returns the one that somebody who reads the history from the top would see first.
+// pairs, it returns the pair that ends nearest to the top of the history.
 // REQUIRES: `order` contains all positions in the history. The function sorts it.
 std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size_t>& order) {
   auto end_of = [&](size_t index) {
@@ -125,14 +127,15 @@ std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size
   return first;
 }
 
-// Replays the operations of a linearization one after the other, and compares the results with the
-// recorded answers.
+// Checks a proposed order of the operations: executes them one after the other in that order, and
+// compares the results with the answers that the clients got.
 class Replay {
  public:
   Replay(const History& history, const CheckOptions& options)
       : history_(history), options_(options), seen_(history.size(), false) {}
 
-  // Returns what is wrong with the linearization, or an empty string.
+  // Checks `linearization`, which is a proposed order of the operations. Returns an empty string if
+  // it is valid, and otherwise an error message.
   std::string run(const std::vector<uint32_t>& linearization) {
     for (size_t i = 0; i < linearization.size(); ++i) {
       const uint32_t index = linearization[i];
@@ -155,8 +158,9 @@ class Replay {
   }
 
  private:
-  // Begins the replay of the next counter, from the initial value. The replay tracks only one
-  // counter at a time, so the operations of each counter must be contiguous in the linearization.
+  // Begins to replay the operations of the next counter, starting from its initial value. Only one
+  // counter's value is tracked at a time, so the linearization must list all operations of one
+  // counter before those of the next.
   void start_counter(const std::string& counter) {
     counters_.push_back(&counter);
     value_ = options_.initial;

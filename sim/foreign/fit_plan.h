@@ -8,18 +8,19 @@
 
 namespace tally::sim {
 
-// Returns true if a run of this system may contain this kind of fault.
+// Returns true if the simulator may inject faults of this kind when it tests `system`.
 bool is_allowed(const System& system, FaultKind kind);
 // Adapts `params` to the system under test. Switches off the kinds of faults that the system does
-// not allow, and lets the system make its own changes.
+// not allow. Also calls System::adjust(), in which the system can change any other parameter.
 void fit_params(const System& system, Params& params);
-// Returns the default parameters for the system that `run` tests. They describe a run without
-// faults, and are used wherever a scenario sets no value. For Tally with one group, the result is
-// calm_params(). For other systems, fit_params() adapts these values.
+// Returns the default parameters, which apply wherever a scenario sets no value. They describe a
+// run without faults. They depend on the system under test, which `run` names. Tally with one Raft
+// group gets calm_params() unchanged. Any other system gets a copy that fit_params() has adapted to
+// it.
 Params calm_params_for(const Params& run);
-// Adapts a random fault plan to `system`, by removing the faults that the system does not allow.
-// Some faults wait for an event that only Tally reports. They are changed to wait for a general
-// event instead, such as the election of a leader.
+// Adapts a random fault plan to the system under test, by removing the faults that this system does
+// not allow. Some faults are triggered by an event that only Tally reports. They get a general
+// trigger instead, such as the election of a leader.
 void fit_plan(const System& system, std::vector<Fault>& plan);
 
 }  // namespace tally::sim

@@ -1,5 +1,5 @@
-// ForeignCluster puts the nodes of a system other than Tally into the simulated world, together
-// with the oracles that work for every system.
+// ForeignCluster lets the simulator run the nodes of a system other than Tally. It also applies
+// those correctness checks that work for every system.
 #pragma once
 
 #include <algorithm>

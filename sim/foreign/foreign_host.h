@@ -1,5 +1,6 @@
-// ForeignHost is a simulated computer on which a node of a system other than Tally runs. It
-// translates between the simulated world and the interfaces in sim/foreign/system.h.
+// ForeignHost is a simulated computer for testing systems other than Tally. It runs one node of
+// such a system, and connects that node to the simulator through the interfaces in
+// sim/foreign/system.h.
 #pragma once
 
 #include <array>
@@ -14,9 +15,9 @@
 
 namespace tally::sim {
 
-// The trace events that can trigger a fault when a system other than Tally is tested. Such a system
-// does not report these events itself, so ForeignHost derives them from changes in the node's
-// status.
+// A fault can be set to begin at a trace event, such as "became leader". These are the events that
+// are available for this when a system other than Tally is tested. Such a system does not report
+// them itself, so ForeignHost derives them from changes in the node's status.
 inline constexpr std::array kGeneralNotes = {NoteKind::recovered,
                                              NoteKind::higher_term_seen,
                                              NoteKind::became_candidate,
@@ -77,9 +78,9 @@ class ForeignHost final : public Host, private NodeEnv {
   void trace(std::string_view text) override;
   void violate(std::string_view rule, std::string details) override;
 
-  // Returns true if the simulated process has stopped or crashed. The node's code may still be
-  // running, because the simulator cannot interrupt a function. The host must ignore whatever this
-  // code still does, such as sending messages.
+  // Returns true if the simulated process has stopped or crashed. This can happen in the middle of
+  // one of the node's functions, which the simulator cannot interrupt. The function then runs to
+  // its end, and the host must ignore what it does, such as sending messages.
   bool has_ended() const { return has_stopped_ || is_crashing(); }
   void note(NoteKind kind, std::string_view format, uint64_t a, uint64_t b = 0);
   void note_role(const NodeStatus& now);
@@ -100,14 +101,15 @@ class ForeignHost final : public Host, private NodeEnv {
     uint64_t request_id = 0;
   };
   std::vector<Sender> senders_;
-  // The status that the node had after it last ran.
+  // The node's status before its current step. Comparing it with the new status shows what the step
+  // has changed.
   NodeStatus before_;
   // What the node did in its last step, such as becoming the leader. notes_ holds the events that
   // faults can wait for, and step_text_ holds the text for the trace.
   std::vector<Note> notes_;
   std::string step_text_;
-  // The texts that the node has passed to trace() in its current step. end_step() moves them to
-  // step_text_.
+  // Collects the texts that the node passes to trace() while it runs. When the node has finished
+  // running, end_step() moves them to step_text_.
   std::string traced_;
   // members() returns a reference to this object.
   mutable Members members_;

@@ -52,7 +52,8 @@ class GeneralOracles final : public Oracles {
     NodeId node;
     uint64_t hash = 0;
   };
-  // The status that a node had after it last ran. It is forgotten when the node restarts.
+  // A node's status after the last event that it handled. The status is forgotten when the node
+  // restarts.
   struct Watched {
     uint64_t start_count = 0;
     NodeStatus status;

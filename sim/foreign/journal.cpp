@@ -7,8 +7,9 @@
 namespace tally::sim {
 
 std::vector<std::string> Journal::recover() {
-  // The previous process may have written records without syncing them. lock() syncs them, so that
-  // this process can rely on everything that it reads.
+  // Besides locking the directory, lock() syncs all its files. This matters because the previous
+  // process may have written records without syncing them, and this process will rely on everything
+  // that it reads.
   disk_.lock();
   const std::optional<uint64_t> size = disk_.size(file_);
   if (!size) {
@@ -26,9 +27,9 @@ std::vector<std::string> Journal::recover() {
     records.emplace_back(record.payload);
     size_ += consumed;
   }
-  // Bytes after the last valid record are left over from a write that a crash has interrupted. Cut
-  // them off, because they may contain intact records. A later recovery could otherwise find these
-  // old records behind the new ones.
+  // Cut off the bytes after the last valid record. They come from a write that a crash has
+  // interrupted, and must never be used. If they stayed, a later recovery could find an intact
+  // record among them, and mistake it for the continuation of the journal.
   if (size_ < *size) {
     phase_ = Phase::kWrite;
     disk_.truncate(file_, size_, token_);

@@ -1,5 +1,5 @@
-// Journal is a file of records on a simulated disk. The adapter of another system can use it to
-// store data safely, instead of calling the functions of Disk itself.
+// Journal is a file of records on a simulated disk. When a system other than Tally runs in the
+// simulator, it can use a Journal to store data safely, instead of calling Disk directly.
 //
 // Records become durable in the order in which they were added. After a crash, the file contains
 // every record that was reported as durable. It may also contain some of the following records, but
@@ -18,9 +18,9 @@ namespace tally::sim {
 
 class Journal {
  public:
-  // Creates a journal that stores its records in `file`. The journal makes all its disk calls with
-  // `token`. When the disk reports the result of such a call, the owner of the journal must call
-  // on_disk_done() if it succeeded, or stop the node if it failed.
+  // Creates a journal that stores its records in `file`. The journal labels its disk calls with
+  // `token`, so that its owner can recognise their results. When such a result arrives, the owner
+  // must call on_disk_done() if the call succeeded, or stop the node if it failed.
   Journal(Disk& disk, std::string file, DiskToken token)
       : disk_(disk), file_(std::move(file)), token_(token) {}
 

@@ -8,7 +8,8 @@
 namespace tally::sim {
 namespace {
 
-// The function that was passed to set_system(). Null if the runs of this process test Tally.
+// Creates the system that the simulator tests in place of Tally (see set_system()). Null if it
+// tests Tally itself.
 MakeSystem make_own_system;
 
 }  // namespace

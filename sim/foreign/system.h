@@ -28,10 +28,11 @@ namespace tally::sim {
 struct SystemMessage {
   std::string bytes;
   // The kind of the message, such as "Prepare". A scenario can use this name to lose or delay only
-  // messages of this kind. If you use one of Tally's names from MessageType, such as "HEARTBEAT",
-  // diagrams draw the message as they do for Tally.
+  // messages of this kind. If the name also occurs in MessageType, such as "HEARTBEAT", diagrams of
+  // the run draw the message in the same style as Tally's message of that name.
   std::string name = "message";
-  // A description of the message for the trace. If it is empty, the trace shows the name.
+  // A description of the message for the trace. If it is empty, the trace shows the field `name`
+  // instead.
   std::string text = {};
 };
 
@@ -41,8 +42,9 @@ struct SystemRequest {
   // Identifies the request. The node must copy this number into SystemAnswer::number.
   uint64_t number = 0;
   bool is_read = false;
-  // What the client asks for. Pass these bytes to Counters::read() if `is_read` is true, and
-  // otherwise to Counters::apply(). Or decode them with core/counter/operations.h.
+  // The encoded increment or read. Pass these bytes to Counters::read() if `is_read` is true, and
+  // otherwise to Counters::apply(). To look inside them, use the decoders in
+  // core/counter/operations.h.
   std::string bytes;
 };
 
@@ -56,9 +58,11 @@ struct SystemAnswer {
   };
   uint64_t number = 0;
   Result result = Result::kDone;
-  // For kDone and kRefused: the reply that Counters::apply() or Counters::read() has written.
+  // For kDone and kRefused: the state machine's reply, as written by Counters::apply() or
+  // Counters::read().
   std::string reply = {};
-  // For kNotApplied and kUnknown: the node that the client should ask next, if this node knows one.
+  // The node that the client should ask next, if this node knows one. Used only if `result` is
+  // kNotApplied or kUnknown.
   NodeId leader = {};
 };
 
@@ -110,15 +114,17 @@ class SystemNode {
   // node may handle it at once, or in the next call of wake().
   virtual void receive(NodeId from, std::string_view bytes) = 0;
   virtual void request(SystemRequest request) = 0;
-  // Called when the deadline on the node's clock has come. Also called soon after the node has got
-  // a message, a request or the result of a disk call. Afterwards, the oracles check the node.
+  // Lets the node do its work. Called at the time that the node has requested with
+  // Clock::set_deadline(). Also called soon after the node has got a message, a request or the
+  // result of a disk call. Afterwards, the simulator checks that the node has broken no rule.
   virtual void wake() = 0;
 
-  // ---- Optional: what the node knows. The more it tells, the more the oracles can check.
+  // ---- Optional: the node's internal state. The more the node reports, the more the simulator can
+  // check.
 
-  // Returns the role, the term and the log indexes of the node. A system may return nullopt
-  // instead. The simulator then checks only the answers that the clients get, and ignores entry()
-  // and counters().
+  // Returns the role, the term and the log indexes of the node. Implementing this function is
+  // optional. If it returns nullopt, the simulator checks only the answers that the clients get,
+  // and does not look at the node's log or counters.
   virtual std::optional<NodeStatus> status() const { return std::nullopt; }
   struct LogEntry {
     Term term;
@@ -126,8 +132,8 @@ class SystemNode {
     // check that they have committed the same entry.
     std::string_view bytes;
   };
-  // entry() returns the log entry at this index, and entry_text() describes that entry for people.
-  // The simulator asks only for entries that are in the log according to status().
+  // entry() returns the log entry at this index, and entry_text() returns a readable description of
+  // it. The simulator passes only indexes that status() has reported as being in the log.
   virtual LogEntry entry(LogIndex /*index*/) const { return {}; }
   virtual std::string entry_text(LogIndex /*index*/) const { return "an entry"; }
   // Returns the node's state machine, with all entries that it has applied so far. Returns null if
@@ -137,8 +143,8 @@ class SystemNode {
   // the voters never change.
   virtual std::optional<std::vector<NodeId>> voters() const { return std::nullopt; }
 
-  // ---- Optional: commands of an administrator. The simulator treats each command as a kind of
-  // fault, and gives it only if System::survives() returns true for that kind.
+  // ---- Optional: commands of an administrator. Each command counts as a kind of fault. The
+  // simulator calls a function below only if System::survives() returns true for its kind.
 
   // Tells this node, which is the leader, to hand leadership over to the node `to`. Used for faults
   // of kind TRANSFER.
@@ -151,8 +157,8 @@ class SystemNode {
   virtual void change_voters(const std::vector<NodeId>& /*voters*/) {}
 };
 
-// The system under test. Each run has its own object of this class, which outlives all nodes. So an
-// oracle that compares several nodes can keep its data in this object.
+// The system under test. Each run has its own object of this class, which outlives all nodes. So a
+// check that compares several nodes can keep its data in this object.
 class System {
  public:
   virtual ~System() = default;
@@ -166,8 +172,9 @@ class System {
   // disks. It is false for disk errors, damaged files and commands of an administrator.
   virtual bool survives(FaultKind kind) const;
   // Return true if the system makes progress only while all its nodes are running. The simulator
-  // then restarts all nodes for its final test of progress. Otherwise, half of the runs do this
-  // test with a minority of the nodes stopped.
+  // tests for progress at the end of each run:
+  // - If you return true, it restarts all nodes for this test.
+  // - If you return false, half of the runs do the test with a minority of the nodes stopped.
   virtual bool needs_all_nodes() const { return false; }
   // Changes the parameters that the simulator has chosen for a run. For example, a system that uses
   // TCP can switch off duplicated messages. Scenarios and `--set` can override these changes.
@@ -176,14 +183,15 @@ class System {
 
 using MakeSystem = std::function<std::unique_ptr<System>()>;
 
-// Lets all further runs of this process test the system that `make` creates. If `make` is null, the
-// runs test Tally again.
+// Chooses which system the simulator tests from now on, in place of Tally. `make` creates that
+// system. Pass null to test Tally again.
 void set_system(MakeSystem make);
-// Returns true if set_system() has replaced Tally by another system.
+// Returns true if set_system() has told the simulator to test another replicated system instead of
+// Tally.
 bool has_own_system();
-// Returns the System to test in a run with these parameters:
+// Returns the System that a run with `params` must test. The result is:
 // - the one that set_system() has chosen, if there is one;
-// - otherwise, an adapter for Tally if the run has several groups;
+// - otherwise, an adapter for Tally if the run has several Raft groups;
 // - otherwise null, because Tally with one group needs no adapter.
 std::unique_ptr<System> make_system(const Params& params);
 

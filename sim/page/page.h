@@ -1,8 +1,8 @@
-// The parts that the web pages of tallysim have in common. Each page is one self-contained file. It
-// opens without a network connection, and loads nothing from elsewhere. Only the page of the
-// debugger `tallysim play` talks to the server from which it comes.
+// The parts that the web pages of tallysim have in common. Each page is one self-contained file
+// that works without a network connection. The only exception is the page of the debugger `tallysim
+// play`, which talks to the debugger's web server.
 //
-// The styles and scripts of the pages are files in this folder. The build puts them into the
+// The styles and scripts of the pages are files in this folder. The build embeds them in the
 // program.
 #pragma once
 
@@ -24,9 +24,9 @@ std::span<const PageFile> page_files();
 // REQUIRES: the file exists.
 std::string_view page_file(std::string_view name);
 
-// Returns the beginning of a page, up to the end of its head. `title` may contain any bytes.
-// `style` is the name of the page's own CSS file. Each page also uses shared.css. If `is_served` is
-// true, the page may send requests to the server that it comes from.
+// Returns the beginning of an HTML page, up to the end of its <head> element. `title` need not be
+// escaped. The page uses two CSS files: shared.css, and the file named by `style`. If `is_served`
+// is true, the page may send requests to the server that it comes from.
 std::string page_head(std::string_view title, std::string_view style, bool is_served = false);
 
 // Escapes text for use in HTML, both between tags and in attributes. Control characters are

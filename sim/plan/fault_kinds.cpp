@@ -8,7 +8,8 @@ namespace {
 using enum FaultGroup;
 using enum FaultScope;
 
-// One row for each FaultKind, in the same order. The first FaultKind has the value 1.
+// The properties of each FaultKind, in the order of the enum. The enum begins at 1, so the row for
+// kind k has the index k - 1.
 constexpr FaultTraits kTraits[] = {
     {.kind = PARTITION,
      .group = kNetwork,

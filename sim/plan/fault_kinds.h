@@ -61,8 +61,8 @@ struct FaultTraits {
   // True if the fault does not act when it begins, but waits for a certain disk call or message. If
   // no such call or message comes, the fault has no effect.
   bool waits_for_call = false;
-  // True if the fault is over at once, as a clock jump is. Such a fault has no duration, unless
-  // Fault::period_ms makes it repeat for some time.
+  // True if the fault takes no time, like a clock jump. Such a fault has a duration only if
+  // Fault::period_ms makes it repeat.
   bool at_once = false;
 };
 

@@ -131,9 +131,10 @@ void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& wo
                                   swarm.one_of("workload.session_timeout_ms", {3, 20, 1000}));
   workload.set_session_idle_ms(swarm.one_of(
       "workload.session_idle_ms", {workload.session_timeout_ms() / 2, 100'000'000, 100'000'000}));
-  // Some runs allow only two open sessions per client, but only if sessions expire quickly. A
-  // client that repeats its request for a session can get two, and never uses one of them. If such
-  // unused sessions lasted long, they would soon leave no room for new ones.
+  // Some runs have a tight limit on open sessions: twice the number of clients. This needs a short
+  // session timeout. A client that repeats its request for a session can get an extra session,
+  // which it never uses. With a long timeout, such unused sessions would soon leave no room for new
+  // ones.
   const int64_t few =
       workload.session_timeout_ms() <= 20 * election_ms ? 2 * workload.clients() : 1000;
   workload.set_sessions_max(swarm.one_of("workload.sessions_max", {few, 1000, 1000}));
@@ -155,9 +156,9 @@ void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& wo
   workload.set_records(false);
 }
 
-// Estimates how many log entries the cluster can commit during a run without faults. The clients
-// must not send more requests than this, because an overloaded cluster answers nobody, and such a
-// run would prove little.
+// Estimates how many log entries the cluster can commit during a run without faults. The estimate
+// limits the number of client requests. More requests would overload the cluster, so that nobody
+// would get an answer and the run would test little.
 int64_t entry_capacity(const Params& params) {
   const auto& raft = params.raft();
   const int64_t per_append = raft.append_bytes() == 1 ? 1 : raft.append_entries();
@@ -180,8 +181,9 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
   const int64_t calm = swarm.between("faults.calm", 1, 3);
   faults.set_calm_start_ms((calm & 1) != 0 ? 15 * election_ms : 0);
   faults.set_calm_end_ms((calm & 2) != 0 ? 15 * election_ms : 0);
-  // This random number decides which groups of faults the run has. Each of its four bits enables
-  // one group, and at least one bit is set.
+  // Choose at random which types of faults the run has: network faults, process faults, slowness
+  // and disk faults. Each of the four bits of `classes` enables one type, and at least one bit is
+  // set.
   const int64_t classes = swarm.between("faults.classes", 1, 15);
   const bool network = (classes & 1) != 0 && nodes > 1;
   const bool process = (classes & 2) != 0 || nodes == 1;
@@ -201,20 +203,21 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
     reflection->SetInt64(&faults, field, drawn ? swarm.one_of(path, {0, 1, 1, 4}) : 0);
   }
   faults.set_damage_majority(0);
-  // Choose the percentage of faults that wait for an event in a node, such as its election, instead
-  // of beginning at a random time. In half of the runs, no fault does this.
+  // A fault begins either at a random time, or when something happens in a node, such as its
+  // election. Choose the percentage of faults of the second kind. In half of the runs, it is 0.
   faults.set_aimed_percent(swarm.one_of("faults.aimed_percent", {0, 0, 40, 80}));
-  // The random weights above can all be 0, and then an enabled group of faults would never occur.
-  // To prevent this, give one simple fault in each enabled group a weight of at least 1.
+  // A fault's weight says how often it is chosen. The random weights above could all be 0, so that
+  // no network fault would occur, for example, although `network` is true. To prevent this, add 1
+  // to the weight of one simple fault in each enabled category.
   if (network) faults.set_partition(faults.partition() + 1);
   if (process) faults.set_crash(faults.crash() + 1);
   if (slow) faults.set_slow_disk(faults.slow_disk() + 1);
   if (disk) faults.set_sync_fails(faults.sync_fails() + 1);
 }
 
-// Gives about one run in five a theme: instead of a random mix of faults, the run gets a few kinds
-// that create one dangerous situation again and again. For example, every new leader is cut off
-// soon after its election. A random mix would hardly ever do this.
+// In about one run in five, replaces the random mix of faults by a theme: a few kinds of fault that
+// create one dangerous situation again and again. For example, every new leader is cut off soon
+// after its election. A random mix would hardly ever do this.
 void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   enum Theme : int64_t { kNoTheme, kLeadersFall, kLateFollowers };
   const int64_t theme =
@@ -229,16 +232,16 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   faults.set_calm_start_ms(0);
   faults.set_calm_end_ms(15 * election_ms);
   if (theme == kLeadersFall) {
-    // In these runs, each new leader is cut off soon after its election. This fills the logs with
-    // uncommitted entries from several different leaders.
+    // Cut off each new leader soon after its election. This fills the logs with uncommitted entries
+    // from several different leaders.
     faults.set_isolate_leader(1);
     faults.set_aimed_percent(100);
     return;
   }
-  // These runs aim at a rare situation: a node that was down gets a snapshot from one leader, and
-  // then log entries from the next. For this, the first leader must have deleted its old entries,
-  // while the second still has them. So turn off automatic snapshots, and let TAKE_SNAPSHOT faults
-  // make single nodes delete their entries.
+  // The theme kLateFollowers aims at a rare situation: a node that was down gets a snapshot from
+  // one leader, and then log entries from the next leader. For this, the first leader must have
+  // deleted its old entries, while the second still has them. So turn off automatic snapshots, and
+  // let TAKE_SNAPSHOT faults make only some nodes delete their entries.
   faults.set_crash(1);
   faults.set_take_snapshot(1);
   faults.set_transfer(1);
@@ -336,9 +339,9 @@ Params draw_params(uint64_t seed) {
       entry_capacity(params) / 3, 20, swarm.one_of("workload.think_us_max", {400, 1000, 2500}));
   const int64_t lanes = workload.clients() * workload.pipeline();
   workload.set_think_us_max(2 * params.duration_ms() * 1000 * lanes / operations);
-  // Make the clients wait long enough before they repeat a request. Up to `lanes` requests can be
-  // in flight, and the cluster needs time to commit them all. With a shorter timeout, repeated
-  // requests would arrive faster than the cluster can commit them.
+  // Make the clients wait long enough before they repeat a request. The timeout must give the
+  // cluster time to commit all requests that can be in flight at once (`lanes`). Otherwise,
+  // repeated requests would arrive faster than the cluster can commit them.
   workload.set_attempt_timeout_ms(
       std::max(workload.attempt_timeout_ms(),
                params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
@@ -348,8 +351,9 @@ Params draw_params(uint64_t seed) {
   // without asking the other nodes. After a clock jump, it could return old values, and the run
   // would fail although there is no bug.
   if (params.faults().clock_jump() > 0) params.mutable_raft()->set_lease_ms(0);
-  // If the run has spare nodes, allow two more kinds of faults: an administrator changes the
-  // members of the group, or replaces a node whose data is lost.
+  // If the run has spare nodes that can join the group, allow two more kinds of faults:
+  // - An administrator changes the members of the group.
+  // - An administrator replaces a node whose data is lost.
   auto& faults = *params.mutable_faults();
   if (params.spares() > 0) {
     faults.set_change_members(swarm.one_of("faults.change_members", {2, 8}));
@@ -357,8 +361,9 @@ Params draw_params(uint64_t seed) {
       faults.set_new_disk(swarm.one_of("faults.new_disk", {0, 1, 4}));
     }
   }
-  // Make faults frequent enough that the run has about four or more. If it had only one or two,
-  // they might all have no effect, for example because their target is already down.
+  // Shorten the interval between faults if necessary, so that about four faults fit into the run.
+  // With only one or two, it could easily happen that none has an effect, for example because the
+  // node to be crashed is already down.
   const int64_t window_ms = params.duration_ms() - faults.calm_start_ms() - faults.calm_end_ms();
   faults.set_interval_ms(std::min(faults.interval_ms(), window_ms / 4));
   return params;

@@ -23,9 +23,10 @@ Params calm_params();
 // change the values of the others.
 Params draw_params(uint64_t seed);
 
-// Makes snapshots less frequent if they are written in tiny pieces. Call this when the state
-// machine holds more data than the counters do. Its large snapshots could otherwise need so many
-// events that a healthy run would be reported as a hang.
+// Makes snapshots less frequent if `params` splits them into tiny pieces. Call this for every state
+// machine other than the one for counters, because the others have larger snapshots. Frequent large
+// snapshots in tiny pieces could take so many simulator events that a healthy run would be reported
+// as a hang.
 void fit_to_larger_state(Params& params);
 
 // Sets one parameter. `assignment` contains its path and its value, such as

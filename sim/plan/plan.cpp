@@ -40,13 +40,14 @@ enum class Aspect : uint64_t {
 // the number of bytes on any simulated disk, so every byte can be selected.
 constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
 
-// draw_healed() needs one random number for each node, and one more to decide whether all nodes are
-// repaired. It passes 0, 1, 2 and so on to draw() for the nodes, and this value for the extra
-// number. Any value would do that is not used for a node.
+// Identifies the random number with which draw_healed() decides whether all nodes, or only a
+// majority, are brought back at the end of a run. The value is arbitrary. It must only differ from
+// 0, 1, 2 and so on, which identify the random numbers for the individual nodes.
 constexpr int64_t kAllHealedKey = 1000;
 
-// Makes the random choices for the faults of a run. Each choice is computed from the seed and the
-// fault's number (`entry`), so no fault depends on the others.
+// Makes the random choices for the faults of a run. The methods take the number of a fault in their
+// parameter `entry`. They compute each choice from this number and the seed, so no fault depends on
+// the others.
 class Drawer {
  public:
   Drawer(uint64_t seed, const Params& params) : seed_(seed), params_(params) {}
@@ -61,8 +62,9 @@ class Drawer {
     const Params::Faults& faults = params_.faults();
     const auto* descriptor = faults.GetDescriptor();
     const auto* reflection = faults.GetReflection();
-    // In Params::Faults, the field with the number N + 2 contains the weight of the fault kind N.
-    // For example, field 3 is the weight of PARTITION, which is kind 1.
+    // Each kind of fault has a weight, which says how likely it is to be chosen. The weight of kind
+    // N is in the protobuf field number N + 2 of Params::Faults. For example, PARTITION is kind 1,
+    // so its weight is in field 3.
     int64_t total = 0;
     for (int kind = FaultKind_MIN; kind <= kLastDrawnKind; ++kind) {
       total += reflection->GetInt64(faults, descriptor->FindFieldByNumber(kind + 2));
@@ -76,8 +78,8 @@ class Drawer {
     return PARTITION;
   }
 
-  // Returns a random value for Fault::period_ms, the time after which an operator repeats a request
-  // to the nodes.
+  // Returns a random value for Fault::period_ms. Some faults simulate an administrator who asks the
+  // nodes for something, such as a change of the members. The request is repeated at this interval.
   int64_t period_ms(uint64_t entry) const {
     return between(entry, Aspect::kPeriod, params_.raft().heartbeat_ms(),
                    2 * params_.raft().election_timeout_ms());
@@ -270,9 +272,9 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   }
   const auto possible_count = static_cast<int64_t>(NoteKind::impossible_term);
   auto kind = static_cast<NoteKind>(drawer.between(entry, Aspect::kNote, 0, possible_count - 1));
-  // In runs with spare nodes, make one in three of the waiting faults wait for a membership change
-  // to begin or end. These moments are important to test, but the random choice above rarely picks
-  // them.
+  // This fault is triggered by an event. If the run has spare nodes that can join the cluster, then
+  // in one case out of three, choose the beginning or end of a membership change as that event.
+  // These moments are important to test, but the random choice above rarely picks them.
   if (params.spares() > 0 && drawer.between(entry, Aspect::kAtChange, 1, 3) == 1) {
     const bool begins = drawer.between(entry, Aspect::kNote, 0, 1) == 0;
     kind = begins ? NoteKind::members_change_begun : NoteKind::members_changed;
@@ -334,8 +336,8 @@ bool is_certain(const Fault& fault, const Params& params) {
   if (fault.kind() == BRIDGE) {
     return fault.peer_size() > 0 && fault.peer_size() < params.nodes() - 1;
   }
-  // Damage to a disk is not certain, because the disk may still be empty. Such a fault is sure to
-  // have an effect only if it also crashes the node.
+  // A fault that damages a disk does nothing if the disk is still empty. So it is sure to have an
+  // effect only if it also crashes the node.
   if (traits.damages) return takes_down(fault);
   return traits.certain;
 }
@@ -360,14 +362,15 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   const auto bits = [&](int64_t key) {
     return draw(seed, static_cast<uint64_t>(Stream::kPhase), static_cast<uint64_t>(key));
   };
-  // Put the nodes in a random order. The simulator will repair and reconnect the first `count` of
-  // them at the end of the run.
+  // Choose the nodes that the simulator will repair and reconnect at the end of the run: put all
+  // nodes in a random order, and take the first `count`.
   std::vector<std::pair<uint64_t, int64_t>> drawn;
   for (int64_t node = 1; node <= params.nodes(); ++node) drawn.emplace_back(bits(node - 1), node);
   std::sort(drawn.begin(), drawn.end());
   // In half of the runs, the simulator repairs all nodes at the end. In the other half, it repairs
-  // only the smallest majority. Runs with spare nodes always repair all nodes, because it is not
-  // known in advance which of them will be members at the end.
+  // just enough for a majority, such as 3 of 5. If spare nodes may join the group during the run,
+  // it always repairs all nodes, because it cannot know in advance which will be members at the
+  // end.
   const bool all = bits(kAllHealedKey) % 2 == 0 || params.spares() > 0;
   const size_t count = all ? drawn.size() : drawn.size() / 2 + 1;
   std::vector<int64_t> healed;
@@ -424,9 +427,10 @@ std::optional<NoteKind> note_named(std::string_view name) {
 
 bool has_end(const Fault& fault) {
   const FaultTraits& traits = traits_of(fault.kind());
-  // Two kinds of faults are over at once, and so have no duration: a single action such as a clock
-  // jump, and damage to a disk that leaves the node running. If `restart` is set, the damage also
-  // crashes the node, and the duration says how long it stays down.
+  // Two kinds of faults take only an instant, and so have no duration:
+  // - A single action, such as a clock jump.
+  // - Damage to a disk without `restart`. (With `restart`, the damage also crashes the node, and
+  //   the duration says how long the node stays down.)
   if ((traits.at_once && !fault.has_period_ms()) ||
       (has_field(fault.kind(), "restart") && !fault.restart())) {
     return false;

@@ -25,12 +25,12 @@ std::vector<Fault> draw_plan(uint64_t seed, const Params& params);
 bool is_certain(const Fault& fault, const Params& params);
 
 // Makes sure that at least one fault in the plan will have an effect, so that the run tests
-// something. If is_certain() is false for all faults, the function replaces the last fault with the
-// crash of a node, even if Params::Faults allows no crashes. An empty plan stays empty.
+// something. If no fault is sure to have one (see is_certain()), replaces the last fault with the
+// crash of a node. It does this even if the parameters allow no crashes. An empty plan stays empty.
 void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
-// The maximum time in a plan, in milliseconds. It is longer than any run, and short enough that it
-// still fits into 64 bits as a number of nanoseconds.
+// The limit for the start times and durations of faults, in milliseconds (about 11 days). This is
+// longer than any run, but still fits into 64 bits when converted to nanoseconds.
 inline constexpr int64_t kPlanMsMax = 1'000'000'000;
 
 // The last kind of fault that random plans can contain. All kinds after it in the enum FaultKind
@@ -81,20 +81,19 @@ bool takes_down(const Fault& fault);
 //   the run.
 bool has_end(const Fault& fault);
 
-// Returns the kind of note with this name, or nullopt if there is none. A note is an event that a
-// node reports, such as "became_leader". core/note.h lists them all.
+// Converts the name of an event that nodes report, such as "became_leader", into its NoteKind.
+// Returns nullopt if the name is unknown. core/note.h lists all these events.
 std::optional<NoteKind> note_named(std::string_view name);
 
-// Returns a text that says when a fault begins, such as "at 400 ms" or "as soon as n2 leads, 30 ms
-// later".
+// Returns a text that says when a fault begins, such as "at 400 ms" or "as soon as n2 leads".
 std::string trigger_text(const Trigger& trigger);
 
 // Returns a text that describes a fault, such as "fault 3: crash n2 for 400 ms". Used in traces and
 // reports.
 std::string fault_text(const Fault& fault);
 
-// Describes what the network does to one particular message, such as "from 1204 ms on, the next
-// append of n1 to n2 is lost".
+// Returns a sentence that says what the network does to one particular message. For example, it may
+// say that the first append message from n1 to n2 after 1204 ms is lost.
 std::string noise_text(const NoiseEvent& noise);
 // Returns a sentence that describes an operation, such as "client 0 increments c1 by 10".
 std::string operation_text(const ClientOperation& operation);

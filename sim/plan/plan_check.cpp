@@ -108,8 +108,8 @@ std::string unused_field(const Fault& fault) {
     const bool for_all =
         std::find(std::begin(kForAll), std::end(kForAll), name) != std::end(kForAll);
     if (for_all || has_field(fault.kind(), name)) continue;
-    // A bool field that is set to false means the same as a missing field, so any kind of fault may
-    // have it.
+    // This field does not apply to this kind of fault. Tolerate it if it is a bool that is set to
+    // false, because this means the same as leaving it out.
     const bool says_no = field->cpp_type() == google::protobuf::FieldDescriptor::CPPTYPE_BOOL &&
                          !reflection.GetBool(fault, field);
     if (!says_no) return name;
@@ -123,7 +123,7 @@ bool overlap(Role a, Role b) {
   const auto has_leader = [](Role role) {
     return role == LEADER || role == LEADER_MAJORITY || role == LEADER_MINORITY;
   };
-  // RANDOM_FOLLOWER may appear twice, because it can select a different node each time.
+  // A fault may name RANDOM_FOLLOWER twice, because the two can be different followers.
   return (a == b && a != RANDOM_FOLLOWER) || (has_leader(a) && has_leader(b));
 }
 
@@ -149,8 +149,8 @@ PlanError role_error(const Fault& fault, const std::string& field, Role role,
 bool leaves_nobody(const Fault& fault, const std::set<int64_t>& nodes, const Params& params) {
   const FaultKind kind = fault.kind();
   const FaultScope scope = traits_of(kind).scope;
-  // True if this kind of fault, when `peer` is empty, acts on the links between its targets and all
-  // other nodes.
+  // True if this kind of fault acts on the links between its targets and all other nodes by
+  // default. A fault can override the default by listing particular nodes in `peer`.
   const bool from_the_rest = (scope == FaultScope::kCut || scope == FaultScope::kLink) &&
                              has_field(kind, "peer") && kind != BRIDGE;
   return from_the_rest && fault.peer_size() == 0 && !fault.clients() && params.nodes() > 1 &&

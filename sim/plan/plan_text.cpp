@@ -91,8 +91,8 @@ std::string messages_text(const Fault& fault) {
   }
 }
 
-// Returns the end of an increment's description, which gives its bounds and says how the client
-// sends it. An example is ", not above 100, with a key".
+// Returns a text such as ", not above 100", to be appended to the description of an increment. The
+// text gives the increment's bounds, and says if the client sends it in a special way.
 std::string details_text(const ClientOperation& operation) {
   std::string text;
   if (operation.has_lower()) text += fmt::format(", not below {}", operation.lower());

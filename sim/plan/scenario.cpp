@@ -149,9 +149,8 @@ std::string expect_error(const Expect& expect, int64_t nodes) {
   return {};
 }
 
-// Checks that the scenario does not list the same event both in `seen` and in `never_seen`, because
-// no run could meet both expectations. Returns an error message, or an empty string if there is no
-// such event.
+// Returns an error message if the scenario lists the same event both in `seen` and in `never_seen`,
+// because no run could meet both expectations. Otherwise returns an empty string.
 std::string contradiction(const Scenario& scenario) {
   std::set<std::string> seen;
   for (const Expect& expect : scenario.expect()) {
@@ -334,9 +333,9 @@ std::string parse_scenario(std::string_view text, std::string_view name, Scenari
 std::string make_run_spec(const Scenario& scenario, uint64_t seed,
                           const std::vector<std::string>& assignments, RunSpec& spec,
                           ScenarioPart* culprit) {
-  // The user has given only a seed. For some seeds, the run is a variation of a file in scenarios/
-  // (see sim/plan/stories.h). Use a fully random run instead if the variation conflicts with the
-  // --set options, or if the run tests something other than a single Tally group.
+  // The user has given a seed, but no scenario. Most seeds give a fully random run, but some give a
+  // variation of a file in scenarios/ (see sim/plan/stories.h). Use the variation only if it is
+  // compatible with the --set options, and if the simulated system is a single Tally group.
   if (scenario.SerializeAsString() == swarm_scenario().SerializeAsString()) {
     const std::optional<Scenario> story = draw_story(seed);
     if (story && make_run_spec(*story, seed, assignments, spec).empty() &&
@@ -359,8 +358,9 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   Params base = scenario.swarm() ? draw_params(seed) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;
-  // If the run tests something other than Tally's counters, adjust the base parameters to suit it.
-  // Then apply the values from the scenario and from --set again, because they take precedence.
+  // The parameters in `base` were chosen for Tally's counters. If the run tests something else,
+  // adjust them. This must not override the values from the scenario and from --set, so apply those
+  // once more afterwards.
   const std::unique_ptr<System> system = make_system(spec.params);
   if (system != nullptr) fit_params(*system, base);
   if (!has_counters(spec.params)) fit_to_larger_state(base);
@@ -381,9 +381,9 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   spec.plan = draw_plan(seed, spec.params);
   make_certain(seed, spec.params, spec.plan);
   if (system != nullptr) fit_plan(*system, spec.plan);
-  // places[i] is the position in the scenario file of the fault spec.plan[i], for use in error
-  // messages. The two positions can differ, because the plan begins with the random faults, and has
-  // a separate element for each repetition of a fault.
+  // Error messages name a fault by its position in the scenario file. For the fault spec.plan[i],
+  // this position is places[i]. It can differ from i, because spec.plan begins with randomly
+  // generated faults, and lists a repeated fault once for each repetition.
   std::vector<int> places(spec.plan.size(), 0);
   PlanError wrong;
   for (int place = 0; place < scenario.fault_size(); ++place) {

@@ -21,8 +21,8 @@ struct ScenarioPart {
   // A field of Scenario, such as "fault". Empty if the error is not in the scenario itself, but for
   // example in a --set option.
   std::string field;
-  // Which occurrence of `field` is wrong, counted from 0. For example, `index` is 2 for the third
-  // fault. It is -1 for a field that can occur only once.
+  // If `field` is a list: the position of the element that contains the error, counted from 0. For
+  // example, 2 means the scenario's third fault. -1 if `field` is not a list.
   int index = -1;
   // The exact place of the error within `field`. For example, if a fault has a wrong start time,
   // `field` is "fault" and `path` is "trigger.at_ms". See TextPlaces::of().
@@ -35,10 +35,11 @@ struct ScenarioPart {
 std::string parse_scenario(std::string_view text, std::string_view name, Scenario& scenario,
                            TextPlaces* places = nullptr);
 
-// Creates the complete description of a run from a scenario and a seed. The description contains
-// everything that the simulator needs, such as the parameters and the faults. `assignments`
-// contains the user's --set options, such as "nodes=5", which override parameters of the scenario.
-// If the user has given only a seed and no scenario file, pass swarm_scenario() as the scenario.
+// Fills `spec` with everything that the simulator needs for one run of `scenario` with `seed`, such
+// as the parameters and the faults. If the user has given no scenario file, pass swarm_scenario().
+//
+// `assignments` contains the user's --set options, such as "nodes=5". They override parameters of
+// the scenario.
 //
 // Returns an empty string on success, and otherwise the first error. If `culprit` is not null, it
 // receives the part of the scenario that contains the error.
@@ -51,21 +52,21 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 // string if no position is known.
 std::string place_of(const ScenarioPart& part, const TextPlaces& places);
 
-// Returns the scenario that is used when a run is started with only a seed: all parameters and
-// faults are chosen at random. For some seeds, the run begins like one of the files in scenarios/
-// (see sim/plan/stories.h).
+// Returns the scenario for a run that is started with only a seed: all parameters and faults are
+// chosen at random. For some seeds, make_run_spec() replaces it with a random variation of a file
+// in scenarios/ (see sim/plan/stories.h).
 Scenario swarm_scenario();
 
 // Compares the result of a run with what the scenario expects, and changes the verdict accordingly:
 // - If the scenario expects a violation and this violation has happened, the verdict is ok, and
 //   RunResult::reason describes the violation.
-// - If an expectation is not met, the run fails. RunResult::violation then names the oracle
-//   "expectation", and says what was different.
+// - If an expectation is not met, the run fails. RunResult::violation then gives "expectation" as
+//   the name of the failed check, and says what was different.
 void apply_expectations(const Scenario& scenario, RunResult& result);
 
-// Returns a scenario that describes this run completely. It lists all parameters, all faults, and
-// the nodes that the simulator repairs at the end, so that none of them is left to chance when the
-// scenario is run.
+// Returns a scenario that describes this run completely, and leaves nothing to chance. It lists all
+// parameters and all faults. It also lists the nodes that must work again in the last phase of the
+// run, when the faults are over.
 Scenario spelled_out(const RunSpec& spec);
 // Converts the scenario to text that parse_scenario() can read.
 std::string scenario_text(const Scenario& scenario);

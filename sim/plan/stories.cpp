@@ -14,13 +14,13 @@
 namespace tally::sim {
 namespace {
 
-// One in this many seeds runs a scenario file with small random changes, instead of a fully random
-// run (see stories.h).
+// With the value 8, one seed in eight produces a "story": a run that follows a scenario file with
+// small random changes (see stories.h). The other seeds produce fully random runs.
 constexpr uint64_t kSeedsPerStory = 8;
 
 // The random choices that turn a scenario file into a slightly different run, such as which file is
-// used and how its times change. Each choice gets its own random number, because its value here is
-// one of the inputs to draw().
+// used and how its times change. The enumerator is hashed together with the seed, so that each
+// choice gets its own random number.
 enum class Aspect : uint64_t {
   kIsStory,
   kWhich,
@@ -107,8 +107,9 @@ void add_random_faults(const StoryDrawer& drawer, const Params& drawn, Params& p
     faults.set_change_members(0);
     faults.set_new_disk(0);
   }
-  // Random faults happen during the last `rest_ms` of the run. Limit the average time between them
-  // to a quarter of `rest_ms`, so that at least one fault happens.
+  // Random faults happen during the last `rest_ms` of the run. Limit the average gap between them
+  // to a quarter of `rest_ms`. No gap is longer than twice the average, so at least one fault
+  // happens.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));

@@ -20,9 +20,10 @@ namespace tally::sim {
 // this function.
 std::span<const std::string_view> story_texts();
 
-// For one in eight seeds, returns a scenario from scenarios/ with small random changes. For all
-// other seeds, returns nullopt. The result sets every parameter. The file's `expect` entries are
-// dropped, because they may no longer hold after the changes.
+// For one seed in eight, returns a scenario from scenarios/ with small random changes. Otherwise,
+// returns nullopt. The returned scenario has a value for every simulation parameter, even if the
+// file omits it. It lacks the file's expected results (`expect`), because the changes may lead to
+// other results.
 std::optional<Scenario> draw_story(uint64_t seed);
 
 }  // namespace tally::sim

@@ -1,7 +1,7 @@
-// The streams of random numbers in the simulator. draw() in core/draw.h computes each random number
-// as a hash of the seed, the number of a stream, and a few more inputs, such as the id of a node.
-// Each part of the simulator has its own stream, so a change in one part does not affect the random
-// numbers of the others.
+// Each part of the simulator has its own sequence of random numbers, called a stream. So a change
+// in one part does not affect the random numbers of the others. This file gives each stream a
+// number. To make a random number, draw() in core/draw.h hashes the seed, the stream's number, and
+// a few more inputs, such as the id of a node.
 //
 // Never change or reuse the number of a stream, or old seeds would give different runs. Add new
 // streams at the end.
@@ -26,14 +26,14 @@ enum class Stream : uint64_t {
   // The random numbers that decide how long a disk call takes, and which unsynced writes survive a
   // crash. Every such decision has its own random number (see DiskAspect).
   kDisk = 4,
-  // The random numbers that choose what the clients do. Each operation of each client gets a
-  // separate number for each choice, such as whether it reads or increments.
+  // The random numbers that choose what the clients do, such as whether an operation is a read or
+  // an increment. Every such choice has its own random number.
   kWorkload = 5,
   // The random numbers that make the clocks inexact. Each node gets two: one for the offset of its
   // clock, and one for its speed.
   kClock = 6,
-  // The random numbers that decide how long a node lets its input pile up before it handles all of
-  // it at once. A new number is used for each such wait.
+  // The random numbers that decide how long a node waits to collect more input, which it then
+  // handles in one step. A new number is used for each such wait.
   kGrouping = 7,
   // The random numbers behind the election timeouts. Each node gets one number, and uses it as the
   // seed from which it computes its timeouts.
@@ -45,13 +45,14 @@ enum class Stream : uint64_t {
   // example for forwarded requests, so that it does not reuse an id from before the restart.
   kIncarnation = 10,
   // The random numbers that choose which nodes the simulator repairs and reconnects at the end of
-  // the run. Each node gets one number (see draw_healed()).
+  // the run. Some runs repair only a quorum, to test that this is enough. Each node gets one number
+  // (see draw_healed()).
   kPhase = 11,
   // The random numbers that decide whether a client notices immediately that a node has crashed.
   // Each client gets its own number for each crash of each node.
   kCrash = 12,
-  // The random numbers that decide whether the run is a variation of a scenario file, and how it
-  // differs from that file (see sim/plan/stories.h). Each of these decisions gets its own number.
+  // The random numbers that decide whether the run is based on a scenario file, and if so, how it
+  // differs from that file (see sim/plan/stories.h). Each decision uses a separate random number.
   kStory = 13,
   // The random numbers that choose the priorities of the nodes. A leader hands leadership over to a
   // node with a higher priority. Each node gets a new number whenever the priorities change.

@@ -19,14 +19,14 @@ enum class UnknownFields : bool { kRefused = false, kAccepted = true };
 // Stores the line and column of every field in a parsed text, for error messages.
 class TextPlaces {
  public:
-  // Returns the position of a field as "name:line:column: ", or an empty string if the text does
-  // not contain the field. Lines and columns are counted from 1.
+  // Returns where a field is in the text, as a prefix for error messages: "file:line:column: ".
+  // Lines and columns are counted from 1. Returns an empty string if the field is missing.
   //
-  // `path` identifies the field, as in "fault[2].target[0].node". Indexes are counted from 0, and a
-  // missing index means [0]. The last index can also be passed separately: of("fault", 2) is the
-  // same as of("fault[2]").
+  // `path` identifies the field, as in "fault[2].target[0].node". Indexes are counted from 0, and
+  // "target" alone means "target[0]". The last index can also be passed separately: of("fault", 2)
+  // is the same as of("fault[2]").
   std::string of(std::string_view path, int index = 0) const;
-  // Returns a TextPlaces whose paths are relative to the message `field`. For example,
+  // Returns a TextPlaces that finds the fields nested inside `field`. For example,
   // inside("target").of("node") is the same as of("target.node").
   TextPlaces inside(std::string_view field) const;
 

@@ -31,8 +31,9 @@ bool parse_marks(std::string_view text, std::vector<uint16_t>& marks) {
   return true;
 }
 
-// Writes `marks` into the capsule as text. A mark is a 16-bit hash of the run up to one event. Each
-// mark becomes four hexadecimal digits, and each line holds kMarksPerLine marks.
+// Writes `marks` as text into `capsule`, the saved form of a failing run. A mark is a 16-bit hash
+// of the run up to one event. Each mark becomes four hexadecimal digits, and each line holds
+// kMarksPerLine marks.
 void print_marks(const google::protobuf::RepeatedField<uint32_t>& marks, Capsule& capsule) {
   for (int i = 0; i < marks.size(); ++i) {
     if (i % static_cast<int>(kMarksPerLine) == 0) capsule.add_marks();
@@ -139,9 +140,10 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   print_marks(report.mark(), capsule);
   const auto count = static_cast<uint64_t>(report.checkpoint_size());
   if (count == 0) return capsule;
-  // A long run has too many checkpoints to save them all. So keep only every second one, or every
-  // fourth, and so on, until few enough are left. The step is a power of two, so that any two runs
-  // have checkpoints in common and can be compared.
+  // Checkpoints are hashes of the run so far, taken at regular intervals to compare runs. A long
+  // run has too many to save them all, so keep only every second one, or every fourth, and so on.
+  // The stride is a power of two, so that runs with different strides still have checkpoints in
+  // common.
   uint64_t stride = 1;
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
@@ -187,9 +189,9 @@ DigestTrail trail_of(const RunResult& result) {
 }
 
 Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
-  // The two runs may have stored their hashes at different intervals, such as every 64 and every
-  // 256 events. Compare them at the longer interval. It is normally a multiple of the shorter one,
-  // so both runs have a hash at these points.
+  // Each run has stored a hash of its events at regular intervals, for example one run every 64
+  // events and the other every 256. Compare them at the longer interval, where both have a hash. If
+  // it is not a multiple of the shorter one, skip this comparison.
   const uint64_t interval = std::max(a.interval, b.interval);
   const auto at = [interval](const DigestTrail& trail, uint64_t number) {
     return trail.checkpoints[number * (interval / trail.interval) - 1];
@@ -200,9 +202,9 @@ Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
     comparable = std::min(a.checkpoints.size() / (interval / a.interval),
                           b.checkpoints.size() / (interval / b.interval));
   }
-  // The digest of a run is a hash of everything that has happened so far. So once the digests of
-  // two runs differ, they stay different, and a binary search can find the first checkpoint that
-  // differs.
+  // Each checkpoint is a hash of everything that has happened in the run up to that point. So once
+  // the checkpoints of two runs differ, all later ones differ too, and a binary search can find the
+  // first difference.
   uint64_t same = 0;
   uint64_t different = comparable + 1;
   while (same + 1 < different) {
@@ -226,9 +228,10 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Part
   if (fingerprint(capsule) == fingerprint(result)) return ReplayOutcome::kReproduced;
   if (result.verdict != RunResult::Verdict::kOk) return ReplayOutcome::kDiverged;
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());
-  // The replay has succeeded. This proves that the failure is gone only if the replay matched the
-  // recorded run until the first fault. Otherwise it has tested a different situation. If the
-  // recorded run had no faults, `first_fault` is 0, and any successful replay is accepted.
+  // The replay has passed all checks. But if it already differed from the recorded run by the time
+  // of the first fault, it has tested another situation, and does not prove that the failure is
+  // gone. If the recorded run had no faults, `first_fault` is 0, and any passing replay is
+  // accepted.
   const bool another_run = !parting.same && parting.first <= first_fault;
   return another_run ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
 }

@@ -2,8 +2,9 @@
 // everything that is needed to repeat the run: its parameters, its faults, and the nodes that the
 // simulator repairs and reconnects at the end.
 //
-// A capsule also records how the run failed, and hashes of the run at many points. When the run is
-// repeated, judge_replay() uses them to find out whether the failure still happens.
+// A capsule also records how the run failed, and hashes of its events. judge_replay() compares a
+// repeated run with this record, to find out whether the same events and the same failure still
+// happen.
 #pragma once
 
 #include <cstdint>
@@ -40,8 +41,8 @@ std::string capsule_text(const Capsule& capsule);
 
 // Returns a short text that identifies the failure, such as "election safety: two leaders in one
 // term". It names the check that failed and the rule that was broken. Two runs fail in the same way
-// if their fingerprints are equal. For a run without a violation, the text is the verdict, such as
-// "vacuous".
+// if their fingerprints are equal. If no check failed, the text is the run's verdict, such as
+// "vacuous" for a run that has tested nothing.
 std::string fingerprint(const Capsule& capsule);
 std::string fingerprint(const RunResult& result);
 
@@ -49,9 +50,9 @@ std::string fingerprint(const RunResult& result);
 // differ only in their final state, the difference is reported at event N + 1.
 struct Parting {
   bool same = true;  // true if no difference was found
-  // The first difference lies somewhere between the events `first` and `last`, inclusive. The two
-  // are equal if the exact event is known, because both runs have recorded a hash for every event
-  // up to there.
+  // The two runs begin to differ somewhere between the events `first` and `last`, inclusive. If
+  // both runs have recorded a hash for every event up to there, the exact event is known, and
+  // `first` equals `last`.
   uint64_t first = 0;
   uint64_t last = 0;
 };
@@ -87,14 +88,15 @@ DigestTrail trail_of(const RunResult& result);
 enum class ReplayOutcome : uint8_t {
   kReproduced,  // the run fails with the same fingerprint, even if its digest differs
   kGone,        // the run is ok, and was identical to the recorded run until the first fault
-  // The repeated run does not show whether the failure is gone, for one of these reasons:
-  // - It succeeded, but differed from the recorded run even before the first fault.
+  // The replay does not show whether the recorded failure is fixed, for one of these reasons:
+  // - It succeeded, but perhaps by luck: it differed from the recorded run even before the first
+  //   fault.
   // - It failed in another way.
   // - It tested too little (verdict "vacuous"), or the checker gave up (verdict "undecided").
   kDiverged,
 };
-// Compares the result of a repeated run with the capsule, which describes how the original run has
-// failed. Sets `parting` to the point at which the two runs begin to differ.
+// Compares `result`, which comes from repeating a failed run, with `capsule`, the saved record of
+// the original failure. Sets `parting` to the point at which the two runs begin to differ.
 ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Parting& parting);
 
 }  // namespace tally::sim

@@ -47,14 +47,15 @@ constexpr Promise kPromises[] = {
     {"check", "the invariants that the code states about itself hold"},
 };
 
-// Returns true if the check `oracle` judges the state at the end of a run, and not a single event.
+// `oracle` is the name of one of the simulator's checks. Returns true if this check judges the
+// state at the end of a run, and not a single event.
 bool is_about_the_end(const std::string& oracle) {
   return oracle == "liveness" || oracle == "convergence" || oracle == "hang";
 }
 
-// Returns a text, such as "get c0", that finds the trace lines about this operation. If `any_delta`
-// is true, the text matches all increments of the counter, whatever their amount. This is used to
-// explain a wrong sum, to which any of them may have contributed.
+// Returns the text to search for in the trace to find this operation, such as "get c0". If
+// `any_delta` is true, the text matches every increment of the same counter, whatever its amount.
+// That is useful if the counter has a wrong total, because any increment may have caused it.
 std::string request_words(const Operation& operation, bool any_delta) {
   if (operation.kind == Operation::Kind::kGet) return "get " + operation.counter;
   const std::string increment = "increment " + operation.counter + " by ";
@@ -73,9 +74,9 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
   return involved;
 }
 
-// Finds the moment at which the log entry behind a wrong answer was first committed, and returns
-// the state of the committing node at that moment. Returns null if the violation is not about a
-// wrong answer, or if the entry was never committed.
+// For a violation in which a client got a wrong answer: finds the first node that committed the log
+// entry to which the violation refers. Returns that node's state at the moment of the commit.
+// Returns null for other violations, or if the entry was never committed.
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
   const LogIndex entry = result.violation->entry;
   const std::string& oracle = result.violation->oracle;
@@ -125,16 +126,18 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
   return events;
 }
 
-// A request that is involved in the violation. `words` is the text that identifies the request in
-// the trace. The request was waiting for its answer from `from_ns` to `to_ns`.
+// A client request that is involved in the failure being explained. `words` is the text that
+// identifies the request in the trace. The client was waiting for the answer from `from_ns` to
+// `to_ns`.
 struct Named {
   std::string words;
   int64_t from_ns;
   int64_t to_ns;
 };
 
-// Returns the requests that are involved in the violation. If there are more than eight, returns
-// none, because their lines would fill the whole explanation.
+// Returns the requests that are involved in the violation, so that the explanation can show all
+// trace lines about them. If there are more than eight requests, returns none, because so many
+// lines would crowd out everything else.
 std::vector<Named> named_requests(const RunResult& result, const std::vector<Story::Line>& past) {
   constexpr size_t kNamedMax = 8;
   const std::vector<InvolvedRequest> involved = involved_requests(result);
@@ -144,9 +147,9 @@ std::vector<Named> named_requests(const RunResult& result, const std::vector<Sto
     Named one{request.words, request.invoke_ns, INT64_MAX};
     if (result.violation->oracle != "exactly-once") {
       one.to_ns = request.return_ns.value_or(INT64_MAX);
-      // A text such as "get c0" may match several requests in the trace. So find the line in which
-      // the client first sends this request, and use the longer text from there. It includes the
-      // session and the sequence number, which makes it unique.
+      // Make the request's text unique, because a text such as "get c0" may match several requests
+      // in the trace. Take the longer text from the line in which the client first sends the
+      // request. That text includes the session and the sequence number.
       const std::string client = fmt::format("client {}", request.client);
       for (const Story::Line& line : past) {
         const size_t at = line.text.find(one.words);
@@ -196,8 +199,9 @@ bool is_landmark(const std::vector<Named>& named, const Story::Line& line) {
          tells_end_of_leadership(line) || is_named(named, line);
 }
 
-// Drops the lines before the first fault, and returns the rest. Two kinds of earlier lines are
-// kept: the last election before the fault, and the requests that are involved in the violation.
+// Shortens the explanation of a failed run: returns only the lines from the first fault onwards.
+// Two kinds of earlier lines are also kept: the last election before the fault, and the requests
+// that are involved in the violation.
 std::vector<Story::Line> from_first_fault(const std::vector<Named>& named,
                                           const std::vector<Story::Line>& lines) {
   const auto fault = std::find_if(lines.begin(), lines.end(),
@@ -226,15 +230,15 @@ std::string shape_of(std::string_view text) {
   return shape;
 }
 
-// Counts how often a host or client has done the same thing, so that `explain` can leave out
-// repetitions. The key is a pair: who did it, and the text of the trace line.
+// Counts how often a host or client has done the same thing, so that `tallysim explain` can leave
+// out repetitions. The key is a pair: who did it, and the text that describes the action.
 using Deeds = std::map<std::pair<std::string, std::string>, int>;
 // If a node does the same thing again and again, `explain` prints only this many lines about it.
 constexpr int kTold = 2;
 
-// Returns true if the node or client has already done everything in this trace line twice. A line
-// has the form "cause -> action; action", and only the actions are compared. Numbers are ignored,
-// so "votes for n2" repeats "votes for n3".
+// Returns true if a trace line shows nothing new: its node or client has performed each of the
+// line's actions at least twice before. A line has the form "cause -> action; action". Numbers are
+// ignored, so "votes for n2" and "votes for n3" count as the same action.
 bool is_repeat(const Story::Line& line, Deeds& deeds) {
   constexpr std::string_view kArrow = " -> ";
   std::string_view rest = line.text;
@@ -250,8 +254,8 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
 }
 
 // Returns true if the same line has already been shown twice since the last fault or change of
-// leadership. Requests that are involved in the violation have their own count. Otherwise, earlier
-// harmless requests with the same text could hide them.
+// leadership. Lines about the requests that made the run fail are counted separately, so that
+// earlier, harmless lines with the same text cannot hide them.
 bool is_exact_repeat(const std::vector<Named>& named, const Story::Line& line, Deeds& deeds) {
   if (is_landmark({}, line)) deeds.clear();
   return ++deeds[{is_named(named, line) ? "involved " + line.who : line.who, line.text}] > kTold;
@@ -284,11 +288,11 @@ std::vector<Story::Line> without_repeats(const std::vector<Story::Line>& lines,
   return kept;
 }
 
-// Decides which of the first `end` lines are important enough to stay when a long explanation is
-// shortened. Returns a flag for each of them, which is true for:
+// Decides which trace lines are kept when the explanation of a violation must be shortened. Returns
+// a flag for each of the first `end` lines. The flag is true for:
 // - all lines about a request that is involved in the violation, and
-// - the last kLandmarksMax lines about faults, changes of leadership, or the final check of the
-//   nodes.
+// - the last kLandmarksMax lines about faults, changes of leadership, or the simulator's test of
+//   the nodes at the end of the run.
 std::vector<bool> told_landmarks(const std::vector<Named>& named,
                                  const std::vector<Story::Line>& lines, size_t end) {
   constexpr size_t kLandmarksMax = 20;
@@ -370,8 +374,9 @@ std::string in_words(std::string reason, const History& history,
 }
 
 int64_t violation_ns(const RunResult& result, const Story& story) {
-  // The "witness" check runs only after the simulation has ended, so the time at which it failed
-  // says nothing. Return the time at which the offending log entry was committed instead.
+  // The check named "witness" replays the log to verify the clients' answers. It runs only after
+  // the simulation has ended, so it does not show when things went wrong. Use the time at which the
+  // offending log entry was committed.
   const Story::NodeState* commit = commit_of_entry(result, story);
   if (commit != nullptr && result.violation->oracle == "witness") {
     return commit->at.time_since_epoch().count();

@@ -22,21 +22,23 @@ std::string_view promise_of(const std::string& oracle);
 // Returns the time at which the violation in `result` happened, in nanoseconds. This is usually the
 // end of the run, because a run stops at its first violation. Two kinds of violations are found
 // only afterwards, and get an earlier time:
-// - Wrong answers to clients: the time when the last request involved ended.
+// - Wrong answers to clients: the time when the last of the affected requests ended.
 // - A wrong log entry: the time when the entry was first committed.
 // REQUIRES: `result` contains a violation, and `story` was recorded in the same run.
 int64_t violation_ns(const RunResult& result, const Story& story);
 
 // The trace lines that tell how a run went, or how it led to a violation.
 struct Outline {
-  // The selected lines, oldest first. Where lines were left out, a placeholder such as "... 12
-  // lines in between" may stand for them. A placeholder has an empty `who`.
+  // The trace lines that were selected for the outline, oldest first. Omitted lines may be replaced
+  // by a placeholder such as "... 12 lines in between". A placeholder can be recognised by its
+  // empty field Line::who.
   std::vector<Story::Line> lines;
-  // The total number of trace lines that led to the violation, including those that are left out of
-  // `lines`. 0 if there was no violation.
+  // How many trace lines describe the events that led to the violation. `lines` may contain only
+  // some of them. 0 if there was no violation.
   size_t past_count = 0;
-  // The number of lines that led to the violation, not counting the routine lines before the first
-  // fault. 0 if there was no violation.
+  // The number of trace lines that led to the violation, counted from the first fault. Of the
+  // earlier lines, only those about the last election or about requests involved in the violation
+  // are counted. 0 if there was no violation.
   size_t relevant_count = 0;
 };
 
@@ -51,8 +53,8 @@ struct Outline {
 // REQUIRES: `story` was recorded in the run that ended with `result`.
 Outline outline_of(const RunResult& result, const Story& story, size_t line_count_max);
 
-// Returns the explanation of the violation in `result`. It contains the lines that outline_of()
-// returns for `line_count_max`.
+// Returns a text that explains the violation in `result`. It includes the trace lines that led to
+// the violation, shortened to about `line_count_max` lines (see outline_of()).
 // REQUIRES: `result` contains a violation, and `story` was recorded in the same run.
 std::string explain_text(const RunSpec& spec, const RunResult& result, const Story& story,
                          size_t line_count_max);

@@ -14,7 +14,7 @@ namespace tally::sim {
 // Returns everything that has happened in the run, with one JSON object per line.
 std::string json_lines(const RunSpec& spec, const RunResult& result, const Story& story);
 
-// Returns a file for Perfetto, which shows the run on a time axis.
+// Returns the content of a file for the trace viewer Perfetto, which shows the run on a time axis.
 std::string chrome_trace(const RunSpec& spec, const RunResult& result, const Story& story);
 
 // Returns a file for ShiViz, a program that shows which events could have influenced which others.

@@ -20,7 +20,7 @@ namespace {
 bool arrives(const Story::Message& message) { return message.fate <= MessageFate::kDuplicate; }
 
 // Returns true if `who`, the subject of a trace line, is a node or a client, such as "n1" or
-// "client 0". Other lines are about faults, or about the check of the nodes at the end of the run.
+// "client 0". Returns false for other subjects, such as "fault" or "phase".
 bool is_endpoint(std::string_view who) {
   return !who.empty() && who.back() >= '0' && who.back() <= '9';
 }
@@ -45,9 +45,9 @@ VectorClock clock_at(const ClockHistory& history, VirtualTime at) {
   return next == history.begin() ? VectorClock() : std::prev(next)->second;
 }
 
-// Returns the vector clock for the time `at`, for the caller to update. If the newest entry in
-// `history` is older than `at`, the function first adds a copy of it for this time, so that the
-// caller does not change the past.
+// Returns the newest vector clock in `history`, for the caller to update. If that clock is older
+// than `at`, first copies it into a new entry at `at`, and returns the copy. So the update does not
+// change the past.
 VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
   if (history.empty()) return history[at];
   const auto newest = std::prev(history.end());
@@ -55,9 +55,9 @@ VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
   return history.emplace_hint(history.end(), at, newest->second)->second;
 }
 
-// Returns the nodes or the client that a trace line is about. For a line that begins a fault, these
-// are all nodes on which the fault acts. The result is empty for other lines, such as those about
-// the final check of the nodes.
+// Returns the names of the nodes or the client that a trace line is about. If the line reports the
+// start of a fault, returns all nodes on which the fault acts. Returns an empty list for a line
+// about the run as a whole.
 std::vector<std::string> processes_of(const Story::Line& line, const Story& story) {
   if (is_endpoint(line.who)) return {one_word(line.who)};
   std::vector<std::string> processes;
@@ -79,7 +79,8 @@ std::string json_of(const VectorClock& clock) {
 
 // ---- Mermaid
 
-// A diagram shows at most about this many trace lines.
+// The maximum number of trace lines in a diagram. If there are more, those in the middle are left
+// out.
 constexpr size_t kLineCountMax = 60;
 
 // Escapes the characters in `text` that have a special meaning in Mermaid, and breaks long texts
@@ -122,8 +123,8 @@ void shorten(std::vector<Story::Line>& lines) {
   lines.insert(lines.erase(begin, end), left_out);
 }
 
-// Removes the reports of lost messages from `effects`, because the diagram already shows these
-// messages as arrows. `effects` is the part of a trace line that says what an event has caused.
+// `effects` is the part of a trace line that says what an event has caused. Returns this text
+// without its reports of lost messages, because the diagram already shows these messages as arrows.
 std::string without_losses(std::string_view effects) {
   std::string kept;
   while (!effects.empty()) {
@@ -180,8 +181,8 @@ class SequenceDiagram {
       has_arrow = true;
     }
     if (line.who.starts_with("client ")) {
-      // A line about a client usually describes a message. If the diagram has an arrow for this
-      // message, do not add a note that says the same.
+      // A trace line about a client usually describes a message. Add the line to the diagram as a
+      // note only if no arrow already shows this message.
       has_arrow |= sendings_.contains({line.who, line.at});
       if (!has_arrow) add_note(line.who, line.text);
     } else {
@@ -189,8 +190,9 @@ class SequenceDiagram {
       const size_t arrow = line.text.find(kArrow);
       const size_t end = arrow == std::string::npos ? 0 : arrow + kArrow.size();
       const std::string effects = without_losses(std::string_view(line.text).substr(end));
-      // A trace line has the form "cause -> effects", where the cause is often a received message.
-      // Leave the cause out of the note if the diagram already shows that message as an arrow.
+      // The trace line becomes a note in the diagram. It has the form "cause -> effects", where the
+      // cause is often a received message. Leave the cause out if the diagram already shows that
+      // message as an arrow.
       const std::string cause = has_arrow ? "" : line.text.substr(0, end);
       if (!effects.empty()) add_note(line.who, cause + effects);
     }
@@ -227,8 +229,8 @@ class SequenceDiagram {
   // Maps each event in the diagram to the messages that arrived or were lost in this event. The
   // messages are given as positions in messages_.
   std::map<uint64_t, std::vector<size_t>> messages_of_;
-  // Who sent each message in the diagram, and when. It is used to skip a client's trace line about
-  // sending a message, because the message's arrow already shows that.
+  // Who sent each message in the diagram, and when. A message that is already drawn as an arrow
+  // needs no extra note saying that a client has sent it.
   std::set<std::pair<std::string, VirtualTime>> sendings_;
   // The messages that already have an arrow, as positions in messages_. This keeps a message from
   // being drawn twice.
@@ -248,14 +250,16 @@ std::string shiviz_log(const Story& story) {
   }
   std::stable_sort(arrived.begin(), arrived.end(),
                    [](const auto* a, const auto* b) { return a->event < b->event; });
-  // ShiViz expects two header lines. The first is a regular expression for parsing an event. The
-  // second is the separator between several runs, and is empty because this file has only one run.
+  // The trace viewer ShiViz expects two header lines. The first is a regular expression for parsing
+  // an event. The second is the separator between several runs, and is empty because this file has
+  // only one run.
   std::string out = "(?<time>\\S+ ms) (?<event>.*)\\n(?<host>\\S*) (?<clock>{.*})\n\n";
   std::map<std::string, ClockHistory> clocks;
   auto next = arrived.begin();
   for (const Story::Line& line : story.lines()) {
-    // Whatever influenced the sender of a message can also influence its receiver. So merge the
-    // sender's vector clock into the receiver's.
+    // A vector clock says which events could have influenced a node or client. Whatever influenced
+    // the sender of a message can also influence its receiver. So merge the sender's vector clock
+    // into the receiver's.
     for (; next != arrived.end() && (*next)->event <= line.event; ++next) {
       const Story::Message& message = **next;
       const VectorClock sent =

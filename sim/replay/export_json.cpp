@@ -74,11 +74,12 @@ std::string violation_json(const RunResult& result, const Story& story) {
                      json_string(fingerprint(result)), violation_ns(result, story));
 }
 
-// Creates a trace in the Trace Event Format of Chrome:
+// Creates a trace in the Trace Event Format of Chrome, which the trace viewer Perfetto can show:
 // https://docs.google.com/document/d/1CvAClvFfyA5R-PhYUmn5OOQtYMH4h6I0nSsKchNAySU
 //
 // The format was made for the processes and threads of an operating system. Here, each node and
-// each client is a process, and its threads are the rows that Perfetto shows for it.
+// each client is written as a process. Each row that the viewer should show for it is written as a
+// thread.
 class ChromeTrace {
  public:
   ChromeTrace(const RunSpec& spec, const RunResult& result, const Story& story)
@@ -110,14 +111,16 @@ class ChromeTrace {
   }
 
  private:
-  // The process numbers in the trace. A node uses its id. Events that concern the whole run use
-  // kWholeRun. Client N uses kFirstClientProcess + N.
+  // Chrome's trace format groups events by process number. Node N is shown as process N, and client
+  // N as process kFirstClientProcess + N. Events that concern the whole run are shown as process
+  // kWholeRun.
   static constexpr uint32_t kWholeRun = 99;
   static constexpr uint32_t kFirstClientProcess = 100;
   // The rows that Perfetto can show for a process.
   enum Row : uint32_t { kRole = 1, kEvents = 2, kLocalReads = 3, kFirstLane = 10 };
 
-  // Converts nanoseconds to microseconds, which are the unit of time in this format.
+  // Formats nanoseconds as microseconds, the unit of Chrome's Trace Event Format. For example, 1500
+  // becomes "1.500".
   static std::string us_text(int64_t ns) { return fmt::format("{}.{:03}", ns / 1000, ns % 1000); }
 
   // Adds an event to the trace. `type` is its one-letter type in Chrome's Trace Event Format.
@@ -149,8 +152,8 @@ class ChromeTrace {
     add('X', process, row, begin_ns, name, fmt::format(R"("dur":{})", us_text(end_ns - begin_ns)));
   }
 
-  // Adds a bar from `begin_ns` to `end_ns`. Unlike the bars of add_span(), it may overlap with
-  // other bars.
+  // Adds a bar to the trace's timeline, from `begin_ns` to `end_ns`. Unlike the bars of add_span(),
+  // it may overlap with other bars.
   void add_overlapping_span(uint32_t process, std::string_view category, size_t id,
                             int64_t begin_ns, int64_t end_ns, std::string_view name,
                             const std::string& details) {
@@ -159,8 +162,8 @@ class ChromeTrace {
     add('e', process, kEvents, end_ns, name, identity);
   }
 
-  // Adds an event that happens at a single moment. `scope` is "t" if it concerns one row, and "g"
-  // if it concerns the whole run.
+  // Adds an event that happens at a single moment. `scope` says how a trace viewer draws it: "t"
+  // (thread) on one row of the timeline, and "g" (global) across all rows.
   void add_instant(uint32_t process, VirtualTime at, std::string_view name,
                    std::string_view scope) {
     if (rows_.insert({process, kEvents}).second) {
@@ -174,7 +177,8 @@ class ChromeTrace {
     return found == processes_.end() ? kWholeRun : found->second;
   }
 
-  // Adds the roles of the nodes, and curves that show how long their logs are.
+  // Adds two things to the Chrome trace for each node: its role over time, and curves that show the
+  // length of its log.
   void add_states() {
     struct Shown {
       std::string role;
@@ -254,8 +258,8 @@ class ChromeTrace {
   const RunResult& result_;
   const Story& story_;
   std::map<std::string, uint32_t> processes_;
-  // The rows whose names have already been written to the trace, as pairs of process and row. Each
-  // name must be written only once.
+  // A trace viewer shows several named rows for each process, and each name must be written only
+  // once. This set holds the (process, row) pairs whose names have already been written.
   std::set<std::pair<uint32_t, uint32_t>> rows_;
   std::string events_;
 };

@@ -55,9 +55,9 @@ namespace {
 // Roughly the maximum number of lines in the page's summary of what led to a violation.
 constexpr size_t kOutlineCountMax = 80;
 
-// A page contains at most this many events, because browsers become slow with millions of events.
-// For a longer run, the page shows the events around the violation, most of them before it. If
-// there is no violation, it shows the end of the run.
+// The HTML report of a run shows at most this many events, because browsers become slow with
+// millions of events. For a longer run, it shows the events around the violation, most of them
+// before it. If there is no violation, it shows the end of the run.
 constexpr uint64_t kEventCountMax = 200'000;
 
 int64_t us_of(VirtualTime at) { return at.time_since_epoch().count() / 1000; }
@@ -68,8 +68,9 @@ int64_t us_of(VirtualTime at) { return at.time_since_epoch().count() / 1000; }
 // numbers.
 class Texts {
  public:
-  // Appends `text` to `row` in compressed form: the index of its pattern, followed by the numbers
-  // in the text.
+  // Appends `text` to `row` in compressed form. For example, "term 7" is split into the pattern
+  // "term <number>" and the number 7. If this pattern has the index 3 in patterns_, the function
+  // appends "3,7".
   void append(std::string_view text, std::string& row) {
     std::string pattern;
     std::string numbers;
@@ -189,7 +190,8 @@ class Report {
     out_ += ',';
   }
 
-  // Writes a field that is a list of rows. `write` writes the content of one row.
+  // Appends a JSON field called `name`, whose value is an array with one inner array for each row.
+  // The callback `write` fills in the inner array.
   template <class Rows, class Write>
   void append_rows(std::string_view name, const Rows& rows, Write write) {
     append("\"{}\":[", name);
@@ -204,8 +206,8 @@ class Report {
     out_ += "],\n";
   }
 
-  // Appends the number and the time of an event to a row. Both are written as differences from the
-  // previous row, which keeps the page small.
+  // Appends the number and the time of an event to the current row of data for the HTML page. Both
+  // are written as differences from the previous row, which keeps the page small.
   void append_moment(uint64_t event, VirtualTime at) {
     const auto number = static_cast<int64_t>(event);
     append("{},{},", number - previous_event_, us_of(at) - previous_us_);
@@ -213,8 +215,8 @@ class Report {
     previous_us_ = us_of(at);
   }
 
-  // Chooses the events that the page contains. If the run has more than kEventCountMax events, it
-  // cannot contain all of them.
+  // Chooses which events of the run appear in the HTML report. The report has room for at most
+  // kEventCountMax consecutive events.
   void choose_events() {
     last_event_ = result_.event_count;
     if (result_.event_count <= kEventCountMax) return;
@@ -229,8 +231,8 @@ class Report {
     first_event_ = last_event_ - kEventCountMax + 1;
   }
 
-  // Returns only the rows whose events are on the page. For a long run, the page shows just a part
-  // of the events.
+  // Filters `rows`, such as messages or trace lines, down to those that the HTML report shows. For
+  // a long run, the report shows only the events from first_event_ to last_event_.
   template <class Row>
   std::vector<Row> drawn(std::vector<Row> rows) const {
     std::erase_if(rows, [this](const Row& row) {
@@ -257,8 +259,8 @@ class Report {
     return states;
   }
 
-  // Returns the log entries to put on the page. If the page begins in the middle of the run, the
-  // result also includes up to 100 earlier entries of each node.
+  // Returns the log entries to show in the HTML report. If the report leaves out the beginning of
+  // the run, the result still includes each node's last 100 entries from that part.
   std::vector<Story::LogEntry> drawn_log() const {
     constexpr size_t kEarlierCountMax = 100;  // for each node
     std::vector<size_t> earlier_counts(static_cast<size_t>(spec_.params.nodes()), 0);
@@ -321,8 +323,8 @@ class Report {
     });
   }
 
-  // Writes the clients' operations if the run replicates something other than counters. Runs with
-  // counters use append_operations() instead.
+  // Adds the clients' operations to the page, for runs whose state machine is not the counter
+  // service. For the counter service, append_operations() does this.
   void append_requests() {
     append_rows("operations", story_.requests(), [&](const Story::Request& request) {
       append("{},{},{},{},", request.lane, request.begin_ns / 1000,
@@ -351,9 +353,9 @@ class Report {
     });
   }
 
-  // Returns the words for a label that say whose operation it is, such as "client 2's". For a
-  // client that runs inside the node n1, the result is "n1's local". `lane` is the number under
-  // which the operation's sender appears in the history.
+  // Returns the owner of an operation as text for a label, such as "client 2's". If the client runs
+  // in the same process as the node n1, returns "n1's local". `lane` identifies the sender, as in
+  // Operation::client.
   std::string owner_of(uint64_t lane) const {
     const std::optional<NodeId> node = node_of_local_lane(lane, spec_.params);
     if (node) return fmt::format("n{}'s local", node->value());
@@ -367,8 +369,8 @@ class Report {
   // The page contains the events from first_event_ to last_event_.
   uint64_t first_event_ = 1;
   uint64_t last_event_ = 0;
-  // The event and the time in the previous row. append_moment() needs them, because each row only
-  // says how much these numbers have changed.
+  // The event number and the time of the previous row. append_moment() needs them, because it
+  // writes both values of each row as differences from the previous row.
   int64_t previous_event_ = 0;
   int64_t previous_us_ = 0;
   Texts texts_;

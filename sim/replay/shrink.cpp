@@ -23,52 +23,56 @@ namespace {
 using google::protobuf::FieldDescriptor;
 using ProtoMessage = google::protobuf::Message;
 
-// Limits the length of the trial runs during shrinking. A trial run may have kEventFactorMax times
-// as many events as the failing run, plus kEventSlack. If it needs more, it is stopped and
-// discarded.
+// Limits the length of the trial runs that test simplified versions of a failing run. A trial run
+// may have kEventFactorMax times as many events as the failing run, plus kEventSlack. If it needs
+// more, it is stopped and discarded.
 constexpr int64_t kEventFactorMax = 4;
 constexpr int64_t kEventSlack = 20'000;
-// Some changes to a run, such as removing a node, alter all later random choices, so the failure
-// may disappear by chance. After such a change, shrinking tries up to this many other seeds to make
-// the failure happen again.
+// How many other seeds to try if the failure disappears after the failing run was made smaller.
+// Some changes, such as removing a node, alter all later random choices. The failure may then
+// disappear merely by chance, and come back with another seed.
 constexpr uint64_t kOtherSeeds = 24;
-// How many other seeds to try if the failure disappears when nodes are removed from a run that is
-// already small. This is more than kOtherSeeds, because small runs take little time.
+// Removing a node from a failing run can make the failure disappear by chance. If the run is
+// already small, shrinking then tries up to this many other seeds to bring the failure back. This
+// is more than kOtherSeeds, because small runs take little time.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
-// A change that would help a lot, such as removing half of the operations, is worth trying with
-// many seeds. Shrinking tries as many as fit into kEventsForSeeds events: for a run of 4,000
-// events, that is 50 seeds. It tries at least kOtherSeeds and at most kOtherSeedsMax.
+// When a failing run is made much smaller, for example by removing half of its operations, the
+// failure may disappear by chance. Shrinking then tries other seeds to bring the failure back, and
+// spends about this many events on them. For a run of 4,000 events, that allows 50 seeds. It tries
+// at least kOtherSeeds and at most kOtherSeedsMax seeds.
 constexpr int64_t kEventsForSeeds = 200'000;
 constexpr uint64_t kOtherSeedsMax = 80;
-// The maximum number of other seeds to try when clients are removed. Other seeds are needed because
-// the removal changes all random choices, and the failure may then disappear by chance.
+// Shrinking removes clients from a failing run. This changes all random choices, so the failure may
+// disappear by chance. Shrinking then tries at most this many other seeds to get the failure back.
 constexpr uint64_t kSeedsForClients = 4;
-// If the failing run is random, shrinking first looks for a shorter random run that fails in the
-// same way. It tries runs that last 15, 30 and 60 election timeouts. For each length, it gives up
-// after kSmallerRunSeedsMax seeds, or after kEventsForSmallerRun events in total.
+// If the failing run was generated from a seed, shrinking first tries other seeds, to find a
+// shorter run that fails in the same way. It tries runs that last 15, 30 and 60 election timeouts.
+// For each length, it gives up after kSmallerRunSeedsMax seeds, or after kEventsForSmallerRun
+// events in total.
 constexpr int64_t kSmallerRunTimeouts[] = {15, 30, 60};
 constexpr uint64_t kSmallerRunSeedsMax = 1000;
 constexpr int64_t kEventsForSmallerRun = 800'000;
-// The approximate number of operations and of faults in the smaller random runs that shrinking
-// tries first.
+// To simplify a failing run, the code first looks for a short random run that fails in the same
+// way. Each run that it tries has about this many operations and faults.
 constexpr int64_t kSmallerRunOperations = 20;
 constexpr int64_t kSmallerRunFaults = 4;
 // If a run has at least this many operations, shrinking tries to remove most of them at once.
 constexpr size_t kManyOperations = 8;
-// lower_indexes() simulates one run for each number in each request. This is slow, so it is skipped
-// while more than this many operations are left.
+// Shrinking skips the step lower_indexes() while the run has more than this many operations. That
+// step is slow: to find out which numbers in the clients' requests are log indexes, it repeats the
+// run once for each number.
 constexpr size_t kOperationsForIndexesMax = 64;
-// During shrinking, all messages on a link get the same random delay for this many milliseconds
-// (the parameter steady_ms). If each message got its own delay, removing one message would change
-// the delays of all later ones.
+// While a failing run is being simplified, each link chooses a new random delay only once in this
+// many milliseconds (the parameter steady_ms). If each message got its own delay, removing one
+// message would change the delays of all later ones.
 //
 // The value must be well below every timeout, so that a message gets a new delay when it is sent
 // again.
 constexpr int64_t kSteadyMs = 1;
 constexpr int kSteadyTriesMax = 3;
-// The last steps of shrinking are skipped while the run has more than this many points in time at
-// which a fault, an operation or another event is scheduled. These steps need a separate run for
-// each small change, which would be too slow.
+// Limits the size of the runs on which the last, slow steps of shrinking are tried. These steps
+// repeat the run for each small change. They are skipped while the run's faults, operations and
+// other scheduled events have more than this many different times.
 constexpr size_t kTimesMax = 40;
 // While a hanging run is being shrunk, each attempt is stopped after this many events and treated
 // as a hang. This is about ten times as many events as a normal run has.
@@ -92,7 +96,7 @@ bool is_silent(const Params::Network& network) {
          network.replay_ppm() == 0 && (network.corrupt_ppm() == 0 || network.codec_ppm() == 0);
 }
 
-// A number in the text of a request, such as the 30 in "delete hosts h2@30".
+// The position and the value of a number within the text of a client's request.
 struct NumberInText {
   size_t offset = 0;
   size_t length = 0;
@@ -179,7 +183,8 @@ class Shrinker {
   // cached, so no candidate is run twice. Returns null if the candidate is invalid, or if the time
   // for shrinking is up.
   //
-  // `completed` receives a copy of the candidate in which all missing values are filled in.
+  // `completed` receives a copy of the candidate, to which make_run_spec() has added whatever was
+  // left unset, such as the ids of faults.
   const SeedReport* outcome(const RunSpec& candidate, RunSpec& completed) {
     const Scenario scenario = spelled_out(candidate);
     if (!make_run_spec(scenario, candidate.seed, {}, completed).empty()) return nullptr;
@@ -201,8 +206,9 @@ class Shrinker {
     hooks_.progress(step_, best_, run_count_);
     SeedReport report = hooks_.run(limited);
     event_count_ += report.events();
-    // Drop the large fields of the report, which are no longer needed. All reports are kept, and
-    // they would slow down each later run, because this process is forked for every run.
+    // Drop the large fields of the report, which are no longer needed. This process keeps all
+    // reports and is forked for every run, and a fork takes longer the more memory the process
+    // uses.
     report.clear_record();
     report.clear_notes();
     report.clear_checkpoint();
@@ -220,8 +226,9 @@ class Shrinker {
     return true;
   }
 
-  // Like accept(), but tries several seeds: first the candidate's own, and then the seeds from 1 to
-  // `seeds`. Returns true as soon as one of these runs fails in the same way as the original run.
+  // Runs `candidate` with its own seed, and then with the seeds from 1 to `seeds`. As soon as one
+  // of these runs fails in the same way as the original run, keeps it as the smallest failing run
+  // so far, and returns true.
   bool accept_with_any_seed(const RunSpec& candidate, uint64_t seeds) {
     if (accept(candidate)) return true;
     for (uint64_t other = 1; other <= seeds && !gave_up_; ++other) {
@@ -333,9 +340,9 @@ class Shrinker {
     }
   }
 
-  // Tries to switch off random network errors, such as lost messages. If the failure needs some of
-  // them, the function replaces the random errors with a fixed list of those that occurred. Later
-  // steps can then remove them one by one.
+  // Tries to switch off random network errors, such as lost messages. If the run no longer fails
+  // without them, the function replaces them with a fixed list of the errors that occurred. Later
+  // steps of shrinking can then remove the listed errors one by one.
   void silence_noise() {
     step_ = "noise";
     if (is_silent(best_.params.network())) return;
@@ -348,10 +355,10 @@ class Shrinker {
     });
   }
 
-  // Tries to make each link keep its delay for a while (the parameter steady_ms), instead of
-  // choosing a new one for each message. Later steps can then remove an operation without changing
-  // the delays of all other messages. The new delays may make the failure disappear, so the
-  // function also tries other seeds.
+  // Tries to make each link keep the same delay for a while (the parameter steady_ms). Normally,
+  // each message gets the next random delay, so removing one operation changes the delays of later
+  // messages. Steady delays avoid this, and so make the failing run easier to shrink. Switching to
+  // them may make the failure disappear, so the function also tries other seeds.
   void steady_delays() {
     step_ = "steady delays";
     if (best_.params.steady_ms() > 0 || steady_tries_ == kSteadyTriesMax) return;
@@ -385,9 +392,9 @@ class Shrinker {
     }
   }
 
-  // Keeps only the faults, operations and disturbed messages that begin in the interval [begin_ms,
-  // end_ms). Faults that wait for a condition are always kept, because it is not known when they
-  // begin.
+  // Keeps only what begins in the interval [begin_ms, end_ms). This applies to faults, to
+  // operations, and to network noise such as a lost message. Faults that wait for a condition are
+  // always kept, because it is not known when they begin.
   static void keep_within(RunSpec& spec, int64_t begin_ms, int64_t end_ms) {
     const auto outside = [&](int64_t at_ms) { return at_ms < begin_ms || at_ms >= end_ms; };
     std::vector<Fault> plan;
@@ -399,8 +406,8 @@ class Shrinker {
     for (const ClientOperation& operation : spec.operations) {
       if (!outside(operation.at_us() / 1000)) operations.push_back(operation);
     }
-    // If no operation is left, keep the old list, because an empty list would make the clients
-    // choose their operations at random.
+    // If no operation begins in the interval, leave spec.operations unchanged. An empty list would
+    // make the clients choose their operations at random.
     if (!operations.empty()) spec.operations = std::move(operations);
     std::erase_if(spec.noise, [&](const NoiseEvent& noise) {
       return noise.at_us() > 0 && outside(noise.at_us() / 1000);
@@ -493,8 +500,9 @@ class Shrinker {
     return kept;
   }
 
-  // Tries to reproduce the failure with fewer nodes: first three, then five, then seven. Other
-  // sizes are not tried, because real clusters rarely have an even number of nodes, or only one.
+  // Tries to reproduce the failure in a smaller cluster. The sizes tried are 3, 5 and 7 nodes,
+  // smallest first, as long as they are below the current size. Other sizes are left out, because
+  // real clusters rarely have an even number of nodes, or only one.
   void fewer_nodes(uint64_t seeds) {
     step_ = "nodes";
     for (const int64_t nodes : {3, 5, 7}) {
@@ -537,7 +545,8 @@ class Shrinker {
     return best_.operations.size() < before;
   }
 
-  // Tries to keep only the first half, the last half, or the middle half of the operations.
+  // Tries to make the failure happen with only half of the clients' operations: the first half, the
+  // last half, or the half in the middle. Returns true if one of these works.
   bool half_of_operations() {
     const auto begin = best_.operations.begin();
     const auto count = static_cast<ptrdiff_t>(best_.operations.size());
@@ -563,9 +572,9 @@ class Shrinker {
     accept_with_any_seed(small, kOtherSeeds);
   }
 
-  // Tries to lower two limits to 1: the number of entries in an append, and the number of stored
-  // idempotency keys. Some failures happen only when one of these limits is reached. With a lower
-  // limit, the run needs fewer operations to fail.
+  // Tries to lower two limits to 1: the number of log entries in one AppendRequest, and the number
+  // of stored idempotency keys. Some failures happen only when one of these limits is reached. With
+  // a lower limit, a shorter run can reproduce the failure.
   void low_limits() {
     if (best_.operations.size() < kManyOperations) return;
     step_ = "low limits";
@@ -591,15 +600,18 @@ class Shrinker {
         RunSpec completed;
         const SeedReport* report = outcome(changed, completed);
         if (report == nullptr || fingerprint(*report) == fingerprint_) continue;
-        // Stop once operations have been removed, because `position` is then out of date.
+        // If this call removes any operations, the later ones move forward in the list. `position`
+        // is then out of date, so stop.
         if (reduce_operations_before(position, number)) return;
       }
     }
   }
 
-  // Removes as many operations as possible before the request at `position`. That request contains
-  // a log index, `index`, which is lowered by one for each removed command, so that it still points
-  // at the same entry. Returns false if no operation could be removed.
+  // Removes as many operations as possible before the one at `position`. Returns false if none
+  // could be removed.
+  //
+  // The operation at `position` refers to a log entry by its `index`. Each removed write moves that
+  // entry one place forward in the log, so `index` is lowered to match.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -624,8 +636,8 @@ class Shrinker {
     small_log();
     low_limits();
     if (best_.params.steady_ms() > 0) reduce_operations(thoroughness);
-    // If few_operations() has failed twice, it is unlikely to succeed in a later round, so do not
-    // try it again.
+    // few_operations() tries to remove most of the clients' operations at once. After it has failed
+    // twice, stop calling it, because it is unlikely to succeed later.
     if (few_operations_tries_ < kCoarseRounds && !few_operations()) ++few_operations_tries_;
     lower_indexes();
     reduce_operations(thoroughness);
@@ -634,8 +646,9 @@ class Shrinker {
     fewer_clients();
     calm_parameters();
     shorter();
-    // The remaining steps need a separate run for each small change that they try. Skip them while
-    // the failing run is still too large (see kTimesMax).
+    // The last three simplifications are slow, because they try many small changes and simulate a
+    // run for each. Skip them while the failing run still has events scheduled at more than
+    // kTimesMax different times.
     if (time_points(best_).size() > kTimesMax) return;
     without_idle_stretches();
     simpler_faults();
@@ -742,16 +755,19 @@ class Shrinker {
   void calm_parameters() {
     step_ = "parameters";
     Params calm = calm_params_for(best_.params);
-    // Keep the parameters that the listed operations depend on. The operations name their clients
-    // and pipeline positions, so `clients` and `pipeline` must not become smaller. They are also
-    // written for one state machine, which `map` and `records` select.
+    // Do not reset the parameters that the run's client operations depend on:
+    // - `clients` and `pipeline`, because each operation names the client that sends it, and which
+    //   of that client's parallel requests it is.
+    // - `map` and `records`, because they select the state machine for which the operations were
+    //   written.
     const auto& workload = best_.params.workload();
     calm.mutable_workload()->set_clients(workload.clients());
     calm.mutable_workload()->set_pipeline(workload.pipeline());
     calm.mutable_workload()->set_map(workload.map());
     calm.mutable_workload()->set_records(workload.records());
-    // First, try to reset all other parameters to their defaults in one go. If this changes the
-    // election timeout, for example halves it, all times in the run are changed by the same factor.
+    // First, try to reset all parameters to their defaults at once, except those that must be kept.
+    // All times in the run are scaled with the election timeout: if the reset halves the timeout,
+    // they are halved too.
     RunSpec candidate = best_;
     const int64_t from = best_.params.raft().election_timeout_ms();
     const int64_t to = calm.raft().election_timeout_ms();
@@ -763,17 +779,19 @@ class Shrinker {
     candidate.params.set_groups(best_.params.groups());
     candidate.params.set_duration_ms(duration_ms);
     candidate.params.set_steady_ms(best_.params.steady_ms());
-    // If the failure is a hang, keep the lowered limit on events (kHangEvents). With the default
-    // limit, every later run would take much longer to hang.
+    // A run counts as a hang when it exceeds its limit on events. Shrinking may have lowered this
+    // limit to kHangEvents, so keep it. Every later trial run would take much longer to reach the
+    // default limit.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
-    // If the failure disappears with the default parameters, it may come back with another seed.
-    // Stop looking for such a seed after two rounds have found none, because a third is unlikely to
-    // do better.
+    // Resetting the parameters may make the failure disappear, but another seed may bring it back.
+    // So try other seeds, too. Once this search has been unsuccessful in two earlier calls, skip
+    // it, because a third search is unlikely to do better.
     if (accept_with_any_seed(candidate, calm_tries_ < 2 ? kOtherSeeds : 0)) return;
     ++calm_tries_;
-    // Resetting all parameters at once made the failure disappear. Try one group at a time, such as
-    // the network parameters or the disk parameters.
+    // The failure must be kept, but it disappeared when all parameters were reset to their
+    // defaults. So try to reset one group at a time, such as the network parameters or the disk
+    // parameters.
     const auto* descriptor = calm.GetDescriptor();
     for (int i = 0; i < descriptor->field_count(); ++i) {
       const FieldDescriptor& group = *descriptor->field(i);
@@ -781,9 +799,9 @@ class Shrinker {
     }
   }
 
-  // Tries to reset one group of parameters, such as those of the network, to the default values in
-  // `calm`. If this makes the failure disappear, the function tries each parameter of the group on
-  // its own.
+  // Simplifies the failing run by resetting one group of parameters, such as those of the network,
+  // to the default values in `calm`. The change is kept only if the run still fails. Otherwise, the
+  // function tries each parameter of the group on its own.
   void calm_group(const Params& calm, const FieldDescriptor& group) {
     const auto& reflection = *calm.GetReflection();
     const ProtoMessage& values = reflection.GetMessage(calm, &group);
@@ -826,9 +844,9 @@ class Shrinker {
     }
   }
 
-  // Tries two simplifications:
-  // - Let the seed choose the nodes that are repaired at the end, so that the scenario file need
-  //   not list them.
+  // Tries two simplifications of the failing run:
+  // - Let the seed decide which nodes the simulator restarts and reconnects after the last fault.
+  //   The scenario file then need not list them.
   // - Make the run end earlier.
   void shorter() {
     step_ = "healed nodes";
@@ -846,7 +864,7 @@ class Shrinker {
 
   // Tries to simplify each fault in these ways:
   // - The fault no longer affects the clients.
-  // - The fault no longer names particular peers.
+  // - A network fault separates its nodes from all others, instead of from a list of peers.
   // - The fault acts on fewer nodes.
   // - Links that fail again and again (FLAP) become a plain partition.
   void simpler_faults() {
@@ -855,8 +873,9 @@ class Shrinker {
       if (best_.plan[position].clients()) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_clients(); });
       }
-      // Do not clear the peers of a MESSAGES fault. They limit the fault to certain receivers, so
-      // without them it would disturb more messages, not fewer.
+      // Try to simplify the fault by clearing its field `peer`, unless it is a MESSAGES fault.
+      // There, `peer` limits the fault to certain receivers, so clearing it would make the fault
+      // disturb more messages.
       if (best_.plan[position].kind() != MESSAGES) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_peer(); });
       }
@@ -865,7 +884,8 @@ class Shrinker {
         accept_change(
             [&](RunSpec& spec) { spec.plan[position].mutable_target()->DeleteSubrange(i, 1); });
       }
-      // A permanent partition is simpler than one that begins and ends again and again.
+      // FLAP is a partition that begins and ends again and again. Try to replace it with a single
+      // unbroken partition, which is simpler.
       if (best_.plan[position].kind() == FLAP) {
         accept_change([&](RunSpec& spec) {
           spec.plan[position].set_kind(PARTITION);
@@ -875,7 +895,8 @@ class Shrinker {
     }
   }
 
-  // Rounds the times in the run, and renumbers the faults from 1.
+  // Makes the failing run easier to read: rounds its times, such as 1234 ms to 1000 ms, and
+  // renumbers its faults from 1. A change is kept only if the run still fails.
   void round_times() {
     step_ = "round times";
     const size_t fields = time_fields(best_).size();
@@ -906,9 +927,9 @@ class Shrinker {
     return !gave_up_;
   }
 
-  // Checks that the shrunken run really hangs, by repeating it with the original limit of `budget`
-  // events. Returns a warning if it does not hang, or if no time is left for this check. Otherwise
-  // returns an empty string.
+  // Checks that the simplified run really hangs. Earlier steps lowered the limit on events to save
+  // time, so this repeats the run with the original limit, `budget`. Returns an empty string if it
+  // still hangs. Returns a warning if it does not, or if no time is left for the check.
   std::string confirm_hang(int64_t budget) {
     step_ = "budget";
     if (accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(budget); })) return {};
@@ -918,8 +939,9 @@ class Shrinker {
         best_.params.event_count_max(), budget);
   }
 
-  // Shows why each remaining fault and network error (such as a lost message) is needed. Repeats
-  // the run once without each of them, and returns how these runs end.
+  // Shows whether the shrunk run needs each of its faults and network errors (such as a lost
+  // message) in order to fail. Repeats the run several times, leaving out one of them each time,
+  // and returns how these runs end.
   std::vector<Without> check_without() {
     std::vector<Without> all;
     const auto ends = [&](const RunSpec& candidate) -> std::string {

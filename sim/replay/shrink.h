@@ -33,20 +33,21 @@ namespace tally::sim {
 
 // The functions that the caller of shrink() provides.
 struct ShrinkHooks {
-  // Runs `spec` and returns how the run ended.
-  // REQUIRES: the function returns even if the simulation crashes.
+  // Simulates the given run, and reports how it ended.
+  // REQUIRES: a crash of the simulation is reported as a result, and does not end the calling
+  // process.
   std::function<SeedReport(const RunSpec&)> run;
-  // Called before each run. If it returns true, the time is up. Shrinking then stops and returns
-  // the smallest run found so far.
+  // Called before each run, to ask whether the time is up. If it returns true, shrink() stops and
+  // returns the simplest failing run that it has found so far.
   std::function<bool()> out_of_time = [] { return false; };
-  // Called to report progress, with the name of the current step, the smallest run found so far,
-  // and the number of runs.
+  // Called to report progress. `step` names the kind of simplification that is being tried. `best`
+  // is the smallest failing run found so far, and `run_count` says how many runs have been tried.
   std::function<void(std::string_view step, const RunSpec& best, uint64_t run_count)> progress =
       [](std::string_view, const RunSpec&, uint64_t) {};
 };
 
-// Says how the shrunken run ends if one of its faults or network errors is removed. This shows the
-// user why shrinking has kept that fault or error.
+// Shows the user why a fault or network error was kept when the failing run was reduced to a
+// smaller one. It says how the smaller run ends without that fault or error.
 struct Without {
   std::string what;     // what is removed, such as "fault 2: crash n1 for 300 ms"
   std::string outcome;  // "passes", "not tried", or how the run fails instead
@@ -58,18 +59,19 @@ struct ShrinkResult {
   SeedReport before;  // how the original run ended
   SeedReport after;   // how the shrunken run ended
   RunSpec spec;       // the shrunken run
-  // True if every remaining fault, operation and network error is needed: removing any one of them
-  // makes the failure disappear. False if the time ran out before this was certain.
+  // True if the failing run cannot be made any smaller: removing any one fault, operation or
+  // network error makes the failure disappear. False if the time ran out before this was certain.
   bool minimal = false;
-  // A warning for the user if the shrunken run may not show a real failure. Usually empty.
+  // A warning for the user if the original run hung, but shrinking could not confirm that the
+  // shrunken run hangs too. Otherwise empty.
   std::string warning;
   std::vector<Without> without;  // one for each remaining fault and noise event
   uint64_t run_count = 0;        // the number of runs that shrinking took
 };
 
-// Shrinks the failing run `spec` to a smaller run that breaks the same rule. `expected` is the
-// fingerprint() of the failure that the caller expects, or empty to accept any failure. If `spec`
-// fails differently, the function returns an error.
+// Shrinks the failing run `spec` to a smaller run that fails in the same way. `expected` says how
+// `spec` should fail, as a text from fingerprint(). If `spec` fails differently, the function
+// returns an error. An empty `expected` accepts any failure.
 ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const ShrinkHooks& hooks);
 
 // Returns the shrunken run as the text of a scenario file, ready to be added to scenarios/. The

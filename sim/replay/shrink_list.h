@@ -21,10 +21,10 @@ std::vector<Item> thinned(const std::vector<Item>& items, size_t step) {
 // it continues down to single items.
 enum class Thoroughness : bool { kCoarse, kOneMinimal };
 
-// Removes as many items from the list as possible, and returns true if it removed any. The function
-// calls `serves` with shorter lists to ask whether they are still good enough, for example whether
-// the run still fails. With kOneMinimal, no single item can be removed from the result, provided
-// that `serves` is deterministic.
+// Removes as many items from the list as possible, and returns true if it removed any. It calls
+// `serves` with each shorter list to ask whether that list is good enough, for example whether the
+// run still fails. By default, it continues until no single item can be removed. This guarantee
+// needs a deterministic `serves`.
 //
 // The last items are tried first, because items are usually events, and late events have fewer
 // consequences.
@@ -38,9 +38,9 @@ bool reduce_list(std::vector<Item>& items, Serves serves,
     return true;
   }
   bool reduced = false;
-  // First try to keep only every 64th item, then every 32nd, and so on. This is a shortcut for the
-  // common case that it does not matter which items remain. For example, a failure may need a few
-  // increments, but no particular ones.
+  // First try a shortcut: keep only every 64th item of the list, then every 32nd, and so on. This
+  // often works, because it may not matter which items remain. For example, reproducing a bug may
+  // take a few increments, but any few will do.
   for (size_t step = 64; step >= 2; step /= 2) {
     if (items.size() < 2 * step) continue;
     std::vector<Item> kept = thinned(items, step);

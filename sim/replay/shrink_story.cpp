@@ -1,4 +1,5 @@
-// Writes a shrunken run as a scenario file that a person can read from top to bottom.
+// After a failing run has been cut down to what the failure needs, this code writes it as a
+// scenario file that a person can read from top to bottom.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -18,8 +19,9 @@ using google::protobuf::FieldDescriptor;
 using ProtoMessage = google::protobuf::Message;
 
 constexpr size_t kColumnsMax = 100;
-// The comment at the top of the scenario file describes at most this many operations, and at most
-// this many noise events, such as lost messages.
+// The generated scenario file begins with a comment that describes the run. The comment lists at
+// most this many operations, plus any that the violation mentions. It also lists at most this many
+// disturbed messages, such as lost or delayed ones.
 constexpr size_t kToldMax = 20;
 
 // Returns true if the clients of this run choose their operations at random. They do this if the
@@ -78,9 +80,9 @@ std::string capitalized(std::string text) {
   return text;
 }
 
-// Returns the positions in `spec.operations` of the operations that the comment at the top of the
-// scenario file describes. These are the first kToldMax operations, and any others that the
-// violation's `message` mentions.
+// Chooses which operations to describe in the comment at the top of the scenario file. These are
+// the first kToldMax operations, and any others that the violation's `message` mentions. Returns
+// their positions in `spec.operations`.
 std::vector<size_t> told_operations(const RunSpec& spec, const std::string& message) {
   std::vector<size_t> told;
   for (size_t i = 0; i < spec.operations.size(); ++i) {
@@ -91,7 +93,8 @@ std::vector<size_t> told_operations(const RunSpec& spec, const std::string& mess
 }
 
 // Describes the run in words: its faults, operations and network errors, in the order in which they
-// happen. `message` describes the violation. The operations that it mentions are always included.
+// happen. If there are many operations, it describes only the first kToldMax, and those that are
+// named in `message`, the description of the violation.
 std::string course_text(const RunSpec& spec, const std::string& message) {
   // Pairs of a time in microseconds and a description of what happens at this time.
   std::vector<std::pair<int64_t, std::string>> steps;

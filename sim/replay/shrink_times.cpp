@@ -97,16 +97,15 @@ std::vector<int64_t> rounder_values(int64_t value, int64_t unit) {
   if (value % (1000 * unit) == 0) return values;
   for (const int64_t step : {1000, 500, 100, 50, 10, 5, 1}) {
     const int64_t grain = step * unit;
-    // Stop at the first step that divides `value`, because this step and all finer ones cannot make
-    // it any rounder. For example, there is no point in rounding 300 to a multiple of 100, 50 or
-    // 10.
+    // Stop if `value` is already a multiple of `grain`. The remaining grains are smaller, so they
+    // cannot make it any rounder. For example, there is no point in rounding 300 to a multiple of
+    // 100, 50 or 10.
     if (value % grain == 0) break;
     const int64_t below = value / grain * grain;
     const bool nearer_above = value - below > grain / 2;
     for (const int64_t rounded :
          {nearer_above ? below + grain : below, nearer_above ? below : below + grain}) {
-      // Skip numbers that are too far from `value`. For example, 100 ms is not a rounded form of 3
-      // ms.
+      // Skip `rounded` if it is too far from `value`. For example, do not round 3 ms up to 100 ms.
       const int64_t far = std::max(value, unit * 20);
       if (rounded > 0 && std::max(rounded, value) - std::min(rounded, value) <= far) {
         values.push_back(rounded);

@@ -1,5 +1,5 @@
-// Moves, scales and rounds the times in the description of a run. Shrinking uses these functions to
-// make a failing run easier to read.
+// Moves, scales and rounds the times in the description of a run, such as when a fault begins. The
+// simulator uses these functions when it simplifies a failing run to make it easier to read.
 #pragma once
 
 #include <cstdint>
@@ -23,15 +23,15 @@ void move_earlier(RunSpec& spec, int64_t from_ms, int64_t by_ms);
 // Multiplies all times in the description of the run by `numerator` / `denominator`.
 void scale_times(RunSpec& spec, int64_t numerator, int64_t denominator);
 
-// Reads and writes one time in the description of a run, such as the start or the duration of a
-// fault.
+// A getter and a setter for a time value in the description of a run, such as the start or the
+// duration of a fault.
 struct TimeField {
   std::function<int64_t()> get;
   std::function<void(int64_t)> set;
   int64_t unit = 1;  // 1 if the field is in milliseconds, 1000 if it is in microseconds
 };
-// Returns accessors for all times in the description of the run, always in the same order. `spec`
-// must outlive the result, because the accessors refer to it.
+// Returns a getter and a setter for each time value in `spec`, such as the start of a fault. The
+// order is always the same. `spec` must outlive the result, which refers to it.
 std::vector<TimeField> time_fields(RunSpec& spec);
 
 // Returns round numbers that could replace `value`, the roundest first. For 1234 ms, these include

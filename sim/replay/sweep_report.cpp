@@ -55,9 +55,9 @@ FailedRun failure_from(const dom::element& line) {
   return run;
 }
 
-// Adds the summary of a sweep, which is the last line of its output, to `record`. Returns an error
-// message if an earlier sweep ran any of the same seeds with the same flags, because those runs
-// would be counted twice.
+// Adds the summary of a sweep, a series of random runs, to `record`. `line` is the last line of the
+// sweep's output. Returns an error message if an earlier sweep ran any of the same seeds with the
+// same flags, because those runs would be counted twice.
 std::string add_summary(const dom::element& line, SweepRecord& record) {
   SweepRecord::Part part;
   dom::element swept;
@@ -132,8 +132,8 @@ class SweepPage {
     fmt::format_to(std::back_inserter(page_), format, std::forward<Arguments>(arguments)...);
   }
 
-  // Returns the name of the program that ran the sweep. It is taken from the replay command of the
-  // first failed run, and is "tallysim" if no run has failed.
+  // Returns the name of the simulator program that produced these runs. It is the first word of the
+  // command that replays the first failed run. If no run has failed, returns "tallysim".
   std::string program() const {
     const std::string replay = record_.failures.empty() ? "" : record_.failures.front().replay;
     return replay.empty() ? "tallysim" : replay.substr(0, replay.find(' '));
@@ -233,8 +233,8 @@ class SweepPage {
       for (size_t column = 0; column <= row; ++column) {
         const auto found = record_.coincided.find(kinds[column] + "+" + kinds[row]);
         const uint64_t count = found == record_.coincided.end() ? 0 : found->second;
-        // The more runs had both faults at the same time, the stronger the colour of the cell. The
-        // scale starts at 8%, so that even a single run is visible.
+        // The cell's colour shows how many runs had both faults at the same time: more runs give a
+        // stronger colour. The strength starts at 8%, so that even a single run is visible.
         append(R"(<td title="{} and {}: {}" style="--share:{}%">{}</td>)", in_words(kinds[column]),
                in_words(kinds[row]), counted(count, "run"),
                count == 0 ? 0 : 8 + 60 * std::min(count, run_count_) / run_count_,

@@ -11,13 +11,13 @@
 
 namespace tally::sim {
 
-// A run of a sweep whose verdict is not "ok".
+// A simulated run whose verdict is not "ok". It was found by a sweep, which runs many seeds.
 struct FailedRun {
   uint64_t seed = 0;
   uint64_t event_count = 0;
-  // How the run has failed, such as "election safety: two leaders in one term". For a run without a
-  // violation, this is the verdict, such as "undecided". Runs with the same `kind` are assumed to
-  // have failed for the same reason.
+  // How the run has failed, such as "election safety: two leaders in one term". If the run has
+  // neither passed nor broken a rule, this is its verdict, such as "undecided". Runs with the same
+  // `kind` are assumed to have failed for the same reason.
   std::string kind;
   std::string message;  // what has happened
   // The commands that repeat and draw the run.
@@ -30,7 +30,8 @@ struct FailedRun {
 
 // What one or several sweeps have found.
 struct SweepRecord {
-  // One sweep: its command-line flags, and the range of seeds that it has simulated.
+  // Describes one sweep, that is, one series of simulated runs: its command-line flags, and the
+  // first and last random seed.
   struct Part {
     std::string flags;
     uint64_t first_seed = 0;
@@ -44,7 +45,8 @@ struct SweepRecord {
   uint64_t vacuous_count = 0;
   uint64_t undecided_count = 0;
   uint64_t event_count = 0;
-  // How often each kind of event and fault has occurred. 0 if it has never occurred.
+  // Maps the name of each kind of event or fault to how often it occurred in all runs together.
+  // Kinds that never occurred are included, with the count 0.
   std::map<std::string, uint64_t> seen;
   // For each pair of fault kinds, such as "crash+partition", the number of runs in which both were
   // active at the same time.

@@ -26,9 +26,11 @@ bool Directories::is_new(const TallyHost& host) const {
   return host.has_node() && !host.node().raft().has_joined() && nodes_[host.number()].waits;
 }
 
-// Returns true if `node` accepts messages from `peer`. It refuses a peer that has lost its data,
-// until the group adds this peer as a new member. To notice such a loss, `node` remembers the id of
-// each original member's data directory from their first meeting.
+// Returns true if `node` accepts messages from `peer`. A peer that has lost its data is refused
+// until the group adds it again as a new member.
+//
+// Such a loss shows as a change in the id of the peer's data directory. So `node` stores this id at
+// their first contact, unless the peer joined the group later.
 bool Directories::accepts(Node& node, const Node& peer, const TallyHost& peer_host) {
   uint64_t& known = node.known[peer_host.number()];
   const uint64_t found = peer_host.directory_id();
@@ -48,11 +50,12 @@ bool Directories::is_listed(const TallyHost& host, const TallyHost& peer) const 
 bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to) {
   Node& sender = nodes_[from.number()];
   Node& receiver = nodes_[to.number()];
-  // The receiver's disk was replaced while the message was in flight. Drop the message, because it
-  // was meant for the old node on that host, whose connections are all closed.
+  // Drop the message if the receiver's disk was replaced while the message was in flight. A host
+  // with a new disk runs a new node, and the connections to the old node are all closed.
   if (sent_at < receiver.disk_since) return false;
-  // The sender's disk was replaced while the message was in flight, so the message comes from the
-  // old node on that host. Deliver it only if the receiver does not know of the new node yet.
+  // The sender's disk was replaced while the message was in flight. With a new disk, a host counts
+  // as a new node, so the message comes from a node that no longer exists. Deliver it only if the
+  // receiver does not know of the new node yet.
   if (sent_at < sender.disk_since) {
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());
@@ -76,8 +79,8 @@ void Directories::after_step(const TallyHost& host) {
   const bool is_newly_committed = index > node.committed_index && index <= raft.commit_index();
   if (!is_new && !is_newly_committed) return;
   node.lists.set_own({index, raft.reachable_members()});
-  // An uncommitted change of the members can still be undone. So remember the data directories of
-  // the members only when their list is committed.
+  // The list of members says which data directory belongs to each member. Remember these
+  // directories only once the list is committed, because an uncommitted list can still be undone.
   if (!is_newly_committed) return;
   node.committed_index = index;
   node.lists.add_report(kNoNode, node.lists.own());

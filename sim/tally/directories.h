@@ -26,30 +26,34 @@ class Directories {
   explicit Directories(const Params& params);
 
   // Returns true if a message that `from` has sent at `sent_at` reaches the node on `to`. Returns
-  // false if one of the two nodes refuses the other.
+  // false if one of the two nodes refuses the other, for example because the other's disk was
+  // replaced.
   bool are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
-  // Returns true if the node on `host` may accept answers from `peer`. It must not if `peer` has
-  // lost its data and `host` still lists the old node as a member. The peer no longer has the old
-  // node's votes and log entries, so it cannot answer for that node (see core/raft/replaced.h).
+  // Returns true if the node on `host` may accept answers from `peer`. Returns false if `peer` has
+  // lost its data and runs as a new node, while `host` still lists the old node as a member. The
+  // new node lacks the old node's votes and log entries, so it must not answer in its place (see
+  // core/raft/replaced.h).
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
-  // Call this each time that the node on `host` has run. Copies the node's current list of members.
-  // If the list is committed, also remembers the id of each member's data directory.
+  // Updates this object's copy of the list of members that the node on `host` holds. If the list is
+  // committed, also remembers the id of each member's data directory. Call this each time that the
+  // node has handled its input.
   void after_step(const TallyHost& host);
-  // Call this when the host has got a new, empty disk. The other nodes then treat its node as a
-  // stranger, and refuse it until it has been added to the group.
+  // Call this when `host` has got a new, empty disk. The node on it then counts as a new node: the
+  // others refuse it until it has been added to the group.
   void on_new_disk(const TallyHost& host, VirtualTime at);
-  // Returns the id of the data directory of `peer`, as the host's node remembers it. Returns 0 if
-  // the two nodes have never met. If the peer later shows a different id, it has lost its data.
+  // Returns the id that the node on `host` remembers for the data directory of `peer`, or 0 if the
+  // two nodes have never met. A peer that later shows a different id must have lost its data.
   uint64_t known(const TallyHost& host, NodeId peer) const;
   // Returns true if the host's node has never joined the group and is waiting to be added. A real
   // node reports this to the administrator in its status.
   bool is_new(const TallyHost& host) const;
 
  private:
-  // The node on one host, and what it remembers about the other nodes.
+  // What the node on one host knows about the group: whether it has joined, who the members are,
+  // and which data directory each other node has.
   struct Node {
-    // When the host got its current disk. Before this time, a different node with the same id ran
-    // on the host.
+    // When the host got its current disk. A node that starts with a new disk counts as a new node,
+    // although it has the same id as the old one.
     VirtualTime disk_since = VirtualTime::min();
     // True if this node did not belong to the group when the run began.
     bool was_added = false;
@@ -57,12 +61,12 @@ class Directories {
     // sees a committed list of members that gives it a vote. Always false for the group's original
     // members.
     bool waits = false;
-    // For each other host: the id of its data directory, as this node remembers it. 0 if the two
-    // nodes have never met.
+    // For each other node: the id of its data directory, as this node remembers it. 0 if the two
+    // nodes have never been in contact.
     std::vector<uint64_t> known;
     // This node's own list of members, and the lists that other nodes have reported to it. For
-    // simplicity, the reported lists survive a restart. A real node forgets them, but soon receives
-    // them again.
+    // simplicity, a simulated node keeps the reported lists when it restarts. A real node forgets
+    // them, but soon receives them again.
     MemberLists lists;
     // The log index of the newest committed list of members that this node has seen.
     LogIndex committed_index;

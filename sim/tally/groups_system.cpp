@@ -50,7 +50,8 @@ SystemAnswer::Result result_of(const ClientResponse& response) {
                                              : SystemAnswer::Result::kNotApplied;
 }
 
-// The node of one group on one computer. The groups are numbered from 1.
+// Each simulated computer runs one node for each of several Raft groups. A GroupNode is one of
+// these nodes. The groups are numbered from 1.
 class GroupNode final : public SystemNode, private Clock, private Network {
  public:
   // `words` describes the requests of clients in the trace.
@@ -88,8 +89,9 @@ class GroupNode final : public SystemNode, private Clock, private Network {
   }
 
   // Passes a client's request to the node. The node requires an idempotency key for each increment,
-  // to detect duplicates. These increments are never duplicated, because nodes do not forward them.
-  // So the key gets a lifetime of only 1 ms, which keeps the snapshots small.
+  // to detect duplicates. Here, duplicates could only arise when one node forwards an increment to
+  // another, and forwarding of increments is switched off. So the key gets a lifetime of only 1 ms,
+  // which keeps the snapshots small.
   void request(SystemRequest request) override {
     ClientRequest message{
         .request_id = request.number, .forward = request.is_read, .operation = {}};
@@ -105,8 +107,8 @@ class GroupNode final : public SystemNode, private Clock, private Network {
 
   void wake() override {
     node_.wake();
-    // Write this group's events to the trace. Group 1 is skipped, because the simulator already
-    // derives its events from Process::status().
+    // Write this group's events to the trace, unless this is group 1. The simulator already derives
+    // the events of group 1 from Process::status().
     if (!env_.is_traced() || group_ == 1) return;
     for (const Note& note : node_.last_notes()) {
       env_.trace(fmt::format("g{}: {}", group_, note_text(note)));
@@ -167,8 +169,9 @@ class GroupNode final : public SystemNode, private Clock, private Network {
 // One process with a node of each group.
 class Process final : public SystemNode {
  public:
-  // Creates a process that runs one node for each group. `oracles` has one element for each group.
-  // `start_count` must change with each restart, so that the oracles notice the restart.
+  // Creates a process that runs one node for each group. `oracles` holds the simulator's checks,
+  // with one element for each group. `start_count` must change with each restart, so that the
+  // checks notice the restart.
   Process(NodeEnv& env, std::deque<GeneralOracles>& oracles, uint64_t start_count)
       : env_(env),
         oracles_(oracles),
@@ -202,8 +205,9 @@ class Process final : public SystemNode {
   }
 
  private:
-  // Lets the oracles check the node of each group, and then sends the nodes' messages. If one of
-  // the nodes has stopped, the whole process ends, as it does in tallyd.
+  // Runs the simulator's checks on every node in this process (one per Raft group), and then sends
+  // the nodes' messages. If one of the nodes has stopped, the whole process ends, as it does in the
+  // real server.
   void end_step() {
     Time deadline = kNever;
     for (size_t i = 0; i < nodes_.size(); ++i) {
@@ -247,8 +251,8 @@ class GroupsSystem final : public System {
 
  private:
   const int64_t group_count_;
-  // An empty list for the constructor of GeneralOracles. The oracles use the hosts only in
-  // are_quorum(), which is never called here.
+  // An empty list of hosts, because the constructor of GeneralOracles requires a list. That class
+  // uses it only in are_quorum(), which is never called here.
   const Hosts no_hosts_;
   std::deque<GeneralOracles> oracles_;
   uint64_t start_count_ = 0;

@@ -20,14 +20,15 @@ namespace {
 constexpr Endpoint kLocalClient = kFirstClient + 1'000'000;
 
 // The random choices that a client makes for each read: how long it waits first (kPause), what it
-// asks for (kQuery), and how it reads (kManner). Each choice gets its own random number.
+// asks for (kQuery), and which kind of read it uses, such as a stale read (kManner). Each choice
+// gets its own random number.
 enum Aspect : uint64_t { kPause = 1, kQuery, kManner };
 
 // Returns the highest client number that the recorded history reserves for clients on the network.
-// The local clients get the numbers after it, one for each host.
+// Higher numbers belong to the clients that run in a node's own process.
 //
-// Each client on the network has kLanesPerClient numbers. The "+ 1" is for the extra client that
-// tests the nodes at the end of the run.
+// Each client on the network gets kLanesPerClient numbers, one for each operation that it can have
+// in flight. The "+ 1" is for the extra client that tests the nodes at the end of the run.
 uint64_t last_ordinary_lane(const Params::Workload& workload) {
   return static_cast<uint64_t>(workload.clients() + 1) * kLanesPerClient;
 }
@@ -158,11 +159,12 @@ void LocalReads::check(const Reader& reader, LogIndex index, Duration age) {
   }
 }
 
-// Returns the commit index as it was `age` ago. The function looks slightly further back, because a
-// node has measured `age` with a clock that may be slow.
+// Returns what the commit index was when a node's clock showed `age` less than now. That clock may
+// run slow, so to be safe, the function looks back slightly further than `age`.
 LogIndex LocalReads::committed_before(Duration age) const {
   if (age == kAgeUnknown) return LogIndex(0);
-  // If the clock of the node is slow, more time has passed than the node has measured.
+  // The longest real time that `age` can stand for. This is more than `age`, because the node's
+  // clock may be slow.
   const auto longest =
       static_cast<__int128>(age.count()) * kMillion / (kMillion - clock_rate_ppm_max_);
   const __int128 at = queue_.now().time_since_epoch().count() - longest - kMillion;
@@ -172,7 +174,8 @@ LogIndex LocalReads::committed_before(Duration age) const {
   return later == committed_.begin() ? LogIndex(0) : std::prev(later)->index;
 }
 
-// Stores the answer to a linearizable read. `index` is the last log entry that the answer includes.
+// Stores the answer to a linearizable read. `index` is the last log entry that had been applied
+// when the answer was computed.
 void LocalReads::end(Reader& reader, LogIndex index, std::string reply) {
   ended_.push_back({reader.id,
                     reader.read,

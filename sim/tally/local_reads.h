@@ -27,9 +27,8 @@ namespace tally::sim {
 class TallyHost;
 class Oracles;
 
-// Looks up a client number (`lane`) from the recorded history. If this client runs in the same
-// process as a node, returns the id of that node. Returns nullopt for a client that uses the
-// network.
+// Returns the id of the node in whose process a client runs, or nullopt if the client uses the
+// network. `lane` is the client's number in the recorded history.
 std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params);
 
 class LocalReads {
@@ -42,40 +41,42 @@ class LocalReads {
   void start();
   // Prevents the clients from beginning new reads. Reads that have already begun are completed.
   void stop() { stopped_ = true; }
-  // Begins the next read on this host, and schedules the one after it. Returns the request that the
-  // host's node has to answer, or nullopt after stop().
+  // Lets the client that runs on `host` begin a read from the node on the same host, and schedules
+  // the client's next read. Returns the request that the node has to answer. Returns nullopt if
+  // stop() was called.
   std::optional<Envelope> begin(uint32_t host);
   // Call this for each message that the node on this host sends. Returns true if the message is an
-  // answer to the host's local client. The function has then handled the message, and the caller
-  // must not pass it to the network.
+  // answer to the client that runs in the node's own process. The function has then handled the
+  // message, and the caller must not pass it to the network.
   bool take_answer(uint32_t host, const Envelope& envelope);
-  // Completes the read of the host's local client, if the node has now applied the log entry for
-  // which the client was waiting. Call this each time that the node has run.
+  // Call this each time that the node on `host` has run. The client on the same host may be waiting
+  // for the node to apply a log entry. If the node has now applied it, this function completes the
+  // client's read.
   void after_step(const TallyHost& host);
 
-  // Call this after the run. Passes all answered linearizable reads to the workload, which checks
-  // the answers.
+  // Call this after the run. Has the Workload object check the answers to all linearizable reads.
   void finish();
 
  private:
   // How a client reads.
   enum class Manner : uint8_t {
-    // The client asks the node for a read index. It then waits until the node has applied its log
-    // up to this index, and reads the state machine directly. The Redis front end reads in this
-    // way.
+    // The client asks the node how much of the log must be applied for an up-to-date read (Raft's
+    // read index). It waits until the node has got that far. It then reads the state machine
+    // directly, since it runs in the node's process. The Redis front end reads in this way.
     kReadIndex,
     // The client sends a query, and accepts only an answer that is up to date.
     kQuery,
-    // The client sends a token, which names a log entry that the answer must include (see Token in
-    // core/wire/message.h). It uses the newest token that any local client has received.
+    // The client sends a token that names a log entry, and the node must apply this entry before it
+    // answers (see Token in core/wire/message.h). The client uses the newest token that any client
+    // in LocalReads has received.
     kToken,
     // The client accepts an answer even if no leader has confirmed that it is up to date.
     kStale,
     kCount,
   };
   struct Reader {
-    // The id of this client's newest read. The request for this read uses `id.sequence` as its
-    // request id.
+    // Identifies this client's newest read. `id.sequence` is also sent with the request, so that
+    // the client can recognise the answer.
     OperationId id;
     ClientOperation read;
     Manner manner = Manner::kQuery;
@@ -85,15 +86,17 @@ class LocalReads {
     // How many log entries were committed when the read began. An answer that claims to be up to
     // date must include all of them.
     LogIndex committed;
-    // For a read of the kind kToken: the log entry that the answer must include.
+    // For a read of the kind kToken: names a log entry that the node must have applied before it
+    // answers.
     Token token;
     // For a read of the kind kReadIndex: the read index that the node has returned, or nullopt if
-    // it has not answered yet. The client reads as soon as the node has applied this entry.
+    // it has not answered yet. The client reads as soon as the node has applied its log up to this
+    // index.
     std::optional<LogIndex> index;
   };
   // Records that the log was committed up to `index` at the time `at`. These records are used to
-  // check the age of answers. For example, an answer that claims to be at most 50 ms old must
-  // include everything that was committed 50 ms ago.
+  // check that reads are recent enough. For example, if a node says that its answer to a read is at
+  // most 50 ms old, the answer must include everything that was already committed 50 ms ago.
   struct CommittedAt {
     VirtualTime at;
     LogIndex index;
@@ -117,15 +120,18 @@ class LocalReads {
   EventQueue& queue_;
   Workload& workload_;
   Oracles& oracles_;
-  // The local client of each host. The index is the number of the host.
+  // One simulated client for each host, indexed by host number. Each client reads from the node on
+  // its own host.
   std::vector<Reader> readers_;
-  // Identifies the newest log entry that an answer to any local client has included. A client can
-  // send this token with a read (kToken), to demand an answer that is at least as new.
+  // The term and index of the newest log entry that any of these simulated clients has seen in an
+  // answer. A client can send this token with a read (Manner::kToken), to demand an answer that is
+  // at least as new.
   Token newest_token_;
   // The history of the commit index, oldest first, with one element for each time that it grew.
   std::vector<CommittedAt> committed_;
   bool stopped_ = false;
-  // All linearizable reads that have got an answer. finish() passes them to the workload.
+  // All linearizable reads that have got an answer. They are kept so that finish() can have the
+  // answers checked after the run.
   std::vector<Ended> ended_;
 };
 

@@ -56,14 +56,16 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
     on_answer(node, from, snapshot_reply->term, snapshot_reply->sent_at, /*repair=*/0,
               /*full=*/false);
   } else if (const auto* timeout_now = std::get_if<TimeoutNow>(&envelope.message)) {
-    // TimeoutNow makes the node begin an election, and an election increases the term by 1.
+    // The message TimeoutNow tells the node to begin an election, which will be in the next term.
+    // So count the message as if it had told the node of that term.
     node.told_term = std::max(node.told_term, timeout_now->term + 1);
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
     if (!vote->granted) node.told_term = std::max(node.told_term, vote->term);
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
-    // A node that still hears from its leader ignores the term of a vote request, unless the leader
-    // has given up its role. The leader has done so if the request comes from the leader itself, or
-    // from a node that was asked to take over.
+    // A node that still hears from its leader normally ignores the term of a vote request. There
+    // are two exceptions, in which the request shows that the leader has given up its role:
+    // - The leader itself asks for votes, so it has become a candidate.
+    // - The request comes from a node that was asked to take over as leader.
     const bool counts = from == node.leader || from == node.arrived_from ||
                         asked_for_.contains({from, request->term});
     if (counts && !request->pre_vote) node.told_term = std::max(node.told_term, request->term);
@@ -71,16 +73,16 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
 }
 
 // Called when a follower has answered a message from a leader. Records what the leader now knows
-// about the follower. `repair` is not 0 if the follower is under repair, and `full` is true if its
-// disk is full.
+// about the follower. `repair` is non-zero if the follower's log is damaged, and `full` is true if
+// its disk is full.
 void NeedlessElections::on_answer(Watched& leader, NodeId from, Term term, Time sent_at,
                                   uint64_t repair, bool full) {
   leader.told_term = std::max(leader.told_term, term);
   if (term != leader.leads_term || leader.answered.empty()) return;
   Time& answered = leader.answered[from.value() - 1];
   answered = std::max(answered, sent_at);
-  // Record whether the follower's disk is full. Answers can arrive out of order, so ignore this
-  // answer if the follower has already answered a newer message.
+  // Record whether the follower's disk is full, according to its answer. Answers can arrive out of
+  // order, so use only the answer to the newest message that the follower has answered.
   const uint32_t bit = uint32_t{1} << (from.value() - 1);
   if (sent_at == answered) leader.full = full ? leader.full | bit : leader.full & ~bit;
   leader.has_damaged_follower |= repair != 0;
@@ -149,8 +151,9 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   watch_disk(host, node);
   if (raft.is_leader()) {
     if (has_noted(host, {NoteKind::members_change_begun, NoteKind::members_changed})) {
-      // The members have changed in this step, so skip the checks once. The leader has made its
-      // decisions with the old members, but the checks would use the new ones.
+      // The members have just changed, so skip check_leads_on() and check_room() this time. The
+      // leader has made its decisions with the old members, but these checks would use the new
+      // ones.
       meet_members(host, node);
     } else {
       check_leads_on(host, node, oracles);
@@ -165,14 +168,14 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   node.told_term = Term(0);
 }
 
-// Finds the votes and pre-votes that the node granted to other nodes when it last ran, and checks
-// that it was allowed to grant them.
+// Checks that the node was allowed to grant the votes and pre-votes that it has just given to other
+// nodes.
 void NeedlessElections::check_votes(const TallyHost& host, const Watched& node,
                                     Oracles& oracles) const {
   const HardState& now = host.node().raft().hard_state();
   if (now != node.hard_state && now.voted_for != kNoNode && now.voted_for != host.id()) {
-    // If a leader has asked the candidate to take over, nodes may vote for it although they still
-    // hear from that leader.
+    // Normally, a node must not vote while it still hears from its leader. Skip this check if a
+    // leader has asked the candidate to take over.
     const Candidacy candidacy(now.voted_for, now.term);
     if (!asked_for_.contains(candidacy)) check_vote(host, node, candidacy, "vote", oracles);
   }
@@ -182,13 +185,13 @@ void NeedlessElections::check_votes(const TallyHost& host, const Watched& node,
   }
 }
 
-// Checks a vote or pre-vote that the node has just granted. The vote is a violation if the node has
-// recently heard from a leader other than the candidate. `node` describes the node before the vote.
-// `kind` is "vote" or "pre-vote".
+// Checks a vote or pre-vote that the node on `host` has just granted. The vote is a violation if
+// the node has recently heard from a leader other than the candidate. The argument `node` holds the
+// state from before the vote. `kind` is "vote" or "pre-vote".
 void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, Candidacy candidacy,
                                    std::string_view kind, Oracles& oracles) const {
-  // If a message in this step has shown the node a newer term, it no longer has a leader and is
-  // free to vote.
+  // If the node has learned of a newer term in this step, its old leader no longer counts, so the
+  // node is free to vote.
   if (node.told_term > node.hard_state.term) return;
   const bool led = node.leads_term != Term(0);
   const bool followed = node.leader != kNoNode && node.leader != candidacy.first &&
@@ -209,17 +212,16 @@ void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, C
 }
 
 // Returns true if the leader is still in contact with a quorum, which means that a quorum has
-// answered recent messages. A message is recent if it was sent less than one minimum election
-// timeout ago.
+// answered recent messages. A message is recent if its age is below the minimum election timeout.
 bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node) const {
   const Time since = host.clock() - timeout_;
   return host.node().raft().members().quorum_value<bool>(
       [&](NodeId id) { return id == host.id() || node.answered[id.value() - 1] > since; });
 }
 
-// Treats each new member as if it had just answered the leader, so that it has a full timeout for
-// its first real answer. Called when the members change. Also called when a node becomes leader,
-// and then all members are new.
+// Treats each new member as if it had just answered the leader. The member then has a full election
+// timeout to send its first real answer. Called when the members change. Also called when a node
+// becomes leader, in which case all members count as new.
 void NeedlessElections::meet_members(const TallyHost& host, Watched& node) {
   uint32_t members = 0;
   for (const Member& member : host.node().raft().members().all()) {
@@ -281,7 +283,8 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
 }
 
 // Checks that a leader steps down when it can no longer do its work. Reports a violation if the
-// node still leads although a quorum has not answered it for too long, or although its disk hangs.
+// leader has had no answer from a quorum for too long, or if a write to its disk has been hanging
+// for too long.
 void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
                                        Oracles& oracles) const {
   if (!node.has_damaged_follower && !is_answered(host, node)) {

@@ -48,20 +48,23 @@ class NeedlessElections {
   // this time must not help to replace this leader.
   NeedlessElections(uint32_t node_count, Duration timeout);
 
-  // The following functions must be called when something happens to a node. They report violations
-  // to the Oracles object that they receive.
+  // The simulator must call the following functions to tell this class what each node does. If a
+  // node breaks a rule, the violation is reported to the argument `oracles`.
 
   // Call this when the host's node has started.
   void on_start(const TallyHost& host);
-  // Call this before a message is delivered to the host's node. The node will handle the message
-  // when it runs next.
+  // Call this before a message is delivered to the node on `host`. The node does not handle the
+  // message at once, but the next time that it runs.
   void on_receive(const TallyHost& host, const Envelope& envelope);
-  // Call this when the host's node learns that the process of the node `gone` has ended. If that
-  // node was the leader, the host's node may help to replace it at once.
+  // Call this when the node on `host` learns that the process of the node `gone` has ended. If
+  // `gone` was its leader, the node may then vote for a new one without waiting for the election
+  // timeout.
   void on_gone(const TallyHost& host, NodeId gone);
-  // Call this before a message from the host's node is sent.
+  // Call this before the node on `host` sends a message. If the message begins an election, checks
+  // that a quorum has granted pre-votes, or that a leader has asked for the election.
   void on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles);
-  // Call this each time that the host's node has run.
+  // Checks that the host's node has not voted, stepped down or stayed leader when it should not
+  // have. Call this each time that the node has run.
   void after_step(const TallyHost& host, Oracles& oracles);
 
  private:
@@ -69,7 +72,8 @@ class NeedlessElections {
   using Candidacy = std::pair<NodeId, Term>;
   // What this class remembers about one node, so that it can check what the node does next.
   struct Watched {
-    // The term and vote of the node when it last ran. If they differ now, the node may have voted.
+    // The node's term and vote after its previous step. Comparing them with the current values
+    // reveals a new vote.
     HardState hard_state;
     // The term in which the node was the leader when it last ran, or 0 if it was not a leader.
     Term leads_term;
@@ -79,41 +83,44 @@ class NeedlessElections {
     NodeId leader;
     Term leader_term;
     Time heard_at = Time::min();
-    // The sender and the term of the newest leader's message that has arrived since the node last
-    // ran. The node has not handled this message yet. kNoNode and 0 if no such message has arrived.
+    // The sender and the term of a message from a leader that has arrived, but that the node has
+    // not handled yet. If there are several, the one with the highest term counts. kNoNode and 0 if
+    // there is none.
     NodeId arrived_from;
     Term arrived_term;
-    // True if a message from the leader `arrived_from` is waiting, but the node has since been told
-    // that this leader's process has ended.
+    // True if the node was told that the leader `arrived_from` has stopped running, after that
+    // leader's message arrived but before the node handled it.
     bool is_arrived_gone = false;
-    // The highest term that messages have shown the node since it last ran. A node that learns of a
-    // newer term has no leader any more, and is free to vote. Most vote requests do not raise this
-    // value, because a node that has a leader ignores them (see on_receive()).
+    // The highest term in the messages that have arrived since the node's code last ran. If it is
+    // above the node's own term, the node no longer has a leader, and is free to vote. Most vote
+    // requests are not counted here, because a node that has a leader ignores them (see
+    // on_receive()).
     Term told_term;
-    // For each follower: the send time of the newest message that it has answered, on the leader's
-    // clock. The leader must step down if too few of these times are recent. Used only while the
-    // node leads.
+    // Used only while this node is the leader. For each follower: when the leader sent the newest
+    // message that the follower has answered, by the leader's clock. The leader must step down if
+    // too few of these times are recent.
     std::vector<Time> answered;
-    // The followers whose newest answer said that their disk is full, as a bit set in which bit 0
-    // stands for node 1. Used only while the node leads.
+    // For a leader: the followers that have reported a full disk in their newest answer. There is
+    // one bit for each node, and bit 0 stands for node 1.
     uint32_t full = 0;
-    // The members that this leader had when meet_members() last ran, so that it can tell which
-    // members are new. The node with id N has the bit 1 << N. Used only while the node leads.
+    // The group's members as a bit mask, in which node N has the bit 1 << N. meet_members()
+    // compares the mask with the current members to find the new ones, and then updates it. Used
+    // only while the node leads.
     uint32_t members = 0;
-    // The value that `full` had after the leader's previous step. A leader decides at the beginning
-    // of a step whether it accepts writes, so the check must use what it knew about full disks at
-    // that time.
+    // The followers that were known to have a full disk after the leader's previous step (a copy of
+    // `full`). The check that a leader accepts no writes without room on a quorum uses this older
+    // value, because the leader makes that decision at the beginning of a step.
     uint32_t full_before = 0;
-    // True if a follower has reported a damaged log since this node became leader. Such a follower
-    // does not count towards a quorum until it is repaired, and this class cannot tell when that
-    // is. So it no longer checks whether a quorum answers this leader.
+    // True if a follower has reported a damaged log since this node became leader. The checks that
+    // depend on whether a quorum answers the leader are then skipped. Such a follower does not
+    // count towards a quorum until it is repaired, and this class cannot tell when the repair ends.
     bool has_damaged_follower = false;
-    // The node's writes that are not durable yet, oldest first. Each has its number, and its start
-    // time on the node's clock. They are used to check that a leader steps down if a write takes
-    // too long.
+    // The node's writes that are not durable yet, oldest first. Each pair holds the write's serial
+    // number, and its start time on the node's clock. The list is used to check that a leader steps
+    // down if a write takes too long.
     std::deque<std::pair<uint64_t, Time>> persisting;
-    // The number of the last write that was added to `persisting`. It prevents a write from being
-    // added twice.
+    // The number of the node's newest write that this class has seen. The node reports the same
+    // number in several steps, so only a higher number adds a write to the queue `persisting`.
     uint64_t persist_number = 0;
   };
 
@@ -132,9 +139,9 @@ class NeedlessElections {
   Duration timeout_;
   // What this class remembers about each node. The index is the host's number.
   std::vector<Watched> nodes_;
-  // For each candidate and term: the nodes that have granted a pre-vote, with the bit 1 << N for
-  // the node with id N. The candidate may begin an election only if these nodes and the candidate
-  // form a quorum.
+  // For each candidate and term: a bit mask of the nodes that have granted a pre-vote. Bit N stands
+  // for the node with id N. The candidate may begin an election only if these nodes and the
+  // candidate form a quorum.
   std::map<Candidacy, uint32_t> pre_votes_;
   // The candidates that a leader has asked to take over, each with the term of its election. Such a
   // candidate needs no pre-votes, and even nodes that still hear from the leader may vote for it.

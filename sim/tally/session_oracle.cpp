@@ -66,8 +66,8 @@ void SessionOracle::follow(const Entry& entry) {
   }
 }
 
-// Removes all sessions and idempotency keys that have expired, and finds out when the next one can
-// expire.
+// Removes all sessions and idempotency keys that have expired. Sets `due_` to the earliest time at
+// which one of the remaining ones can expire.
 void SessionOracle::remove_expired() {
   std::erase_if(sessions_, [&](const auto& each) {
     return now_ - each.second.used_at > each.second.timeout_ns;

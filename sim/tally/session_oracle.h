@@ -57,8 +57,8 @@ class SessionOracle {
   // The index of the last log entry that this class has read.
   LogIndex index_;
   LogTime now_;
-  // No session or idempotency key expires before this time. Until a log entry has a later
-  // timestamp, there is no need to search for expired ones.
+  // No session or idempotency key expires before this time. So the search for expired ones can be
+  // skipped until the timestamps in the log pass this time.
   LogTime due_{UINT64_MAX};
   // The sessions that should be open after the log entry at index_, by session number.
   std::map<uint64_t, Session> sessions_;

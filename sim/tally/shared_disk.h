@@ -17,7 +17,8 @@ class SharedDisk final : private DiskClient {
   // Locks `disk`, which must outlive this object.
   explicit SharedDisk(Disk& disk) : disk_(disk), is_locked_(disk.lock()) { disk_.set_client(this); }
 
-  // Returns a disk that contains the files whose names begin with `prefix`.
+  // Returns a view of the shared disk that shows only the files whose names begin with `prefix`. In
+  // the view, the names appear without the prefix.
   Disk& add_part(std::string prefix) { return parts_.emplace_back(*this, std::move(prefix)); }
 
  private:
@@ -68,9 +69,9 @@ class SharedDisk final : private DiskClient {
 
    private:
     std::string path(std::string_view file) const { return prefix_ + std::string(file); }
-    // Returns the token to use for a call to the shared disk. The caller's own `token` cannot be
-    // used, because another group may have chosen the same number. Remembers the caller and its
-    // token, so that on_disk_done() can pass the result back.
+    // Returns a unique number that identifies a call to the shared disk. The caller's own number,
+    // `token`, is not unique, because another Raft group on this disk may have chosen it too.
+    // Remembers the caller and `token`, so that on_disk_done() can pass the result back.
     DiskToken remember(DiskToken token) {
       whole_.calls_[++whole_.call_count_] = {client_, token};
       return whole_.call_count_;

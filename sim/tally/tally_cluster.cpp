@@ -41,11 +41,11 @@ void TallyCluster::after_step(Host& stepped) {
   }
   if (host.is_damaged()) host.settle_damage();
   for (const Note& note : host.last_notes()) {
-    // A node's trace events reveal a bug in two cases:
-    // - The node reports that another node has broken the protocol. The simulator cannot be the
-    //   cause, because it never forges messages between nodes.
-    // - The node reports that a follower has lost log entries, although no fault has made that
-    //   follower's disk lose a write.
+    // Two kinds of reports from a node reveal a bug:
+    // - Another node has broken the protocol. This cannot be a simulated fault, because the
+    //   simulator never forges messages between nodes.
+    // - A follower has lost log entries, although no fault has made that follower's disk lose a
+    //   write.
     const bool lost = note.kind == NoteKind::follower_lost_entries &&
                       !host_at(note.peer.value() - 1).has_lost_write();
     if (is_impossible(note.kind) || lost) {
@@ -56,9 +56,10 @@ void TallyCluster::after_step(Host& stepped) {
 }
 
 void TallyCluster::before_new_disk(const Host& host) {
-  // Let every node that can reach this host learn the id of its old data directory, so that they
-  // will notice when the id changes. Real nodes exchange these ids when they connect. Simulated
-  // nodes learn them only from messages, and two followers may never have sent each other one.
+  // This host is about to get a new data directory, with a new id. First tell the current id to
+  // every node that can reach the host, so that these nodes will notice the change. Real nodes
+  // would already know it, because they exchange ids when they connect. Simulated nodes learn ids
+  // only from messages, and two followers may never have exchanged any.
   for (const auto& other : hosts_) {
     const bool can_connect = other.get() != &host && other->has_node() && host.has_node() &&
                              !env_.network.is_cut(host.number(), other->number()) &&
@@ -73,8 +74,8 @@ void TallyCluster::on_new_disk(const Host& host) {
   directories_.on_new_disk(host_at(host.number()), env_.queue.now());
 }
 
-// A node that was removed from the group can be added again only as a new node, with an empty data
-// directory.
+// Returns true if the node on `host` was removed from the group, and still has its old data. It can
+// be added again only as a new node, with an empty data directory.
 bool TallyCluster::needs_new_disk(const Host& leader, const Host& host) const {
   return !leader.status().is_changing_members && leader.members().find(host.id()) == nullptr &&
          host.has_node() && !directories_.is_new(host_at(host.number()));
@@ -85,8 +86,9 @@ std::optional<std::vector<Member>> TallyCluster::next_members(
   std::vector<Member> next = next_step(leader, fault, targets);
   if (next == leader.members().list()) return std::nullopt;
   const TallyHost& host = host_at(leader.number());
-  // The group's original members are listed without the ids of their data directories. Fill in the
-  // ids that the leader knows, as a real leader does when it changes the members.
+  // Fill in missing ids of data directories, as far as the leader knows them. A real leader does
+  // the same when it changes the members. The group's original members lack these ids, because they
+  // were listed before the nodes first met.
   for (Member& member : next) {
     if (member.directory_id != 0) continue;
     member.directory_id =

@@ -196,8 +196,8 @@ std::string TallyHost::lose_write() {
       return true;
     });
   }
-  // Never lose the first batch of a file. It is written together with the file's header, so the
-  // header would be lost as well, and this fault should lose only log entries.
+  // Skip the fault if the newest write is the first one in its file. That write also contains the
+  // file's header, and the fault LOST_WRITE should destroy only log entries.
   const bool is_first = newest.offset <= kSegmentRecordBytes;
   if (newest.entries.empty() || !newest.only_entries || is_first) return {};
   if (!oracles_.may_lose(number(), newest.entries)) return {};
@@ -210,9 +210,9 @@ std::string TallyHost::lose_write() {
 const Member* TallyHost::find_in(const Members& members) const {
   const Member* member = members.find(id());
   if (member == nullptr) return nullptr;
-  // Compare the ids of the data directories, too. A host that has lost its disk runs a new node
-  // with the same node id, and `member` may still describe the old node. A directory id of 0 stands
-  // for the host's original node.
+  // A matching node id is not enough, so also compare the ids of the data directories. A host that
+  // has lost its disk runs a new node with the same node id, and `member` may still describe the
+  // old node. If `member` has the directory id 0, it describes the host's original node.
   const bool is_same =
       is_listed_node(member->directory_id, directory_id(), /*was_added=*/disk_number_ > 0);
   return is_same ? member : nullptr;
@@ -246,9 +246,9 @@ bool TallyHost::request_members(std::vector<Member> members, std::string& refusa
   return refusal.empty() && request_wake();
 }
 
-// Returns the node's current priority as a leader. The priorities change at random during a run, to
-// test that a leader hands over to a voter with a higher priority. They stop changing when the time
-// for faults is over.
+// Returns the node's current priority for becoming the leader. The priorities change at random
+// during a run, to test that a leader hands over to a voter with a higher priority. They stop
+// changing when the simulator stops injecting faults.
 uint64_t TallyHost::priority() const {
   const int64_t period_ms = env_.params.raft().priority_ms();
   if (period_ms == 0) return RaftConfig().priority;
@@ -316,8 +316,8 @@ std::string TallyHost::entry_text(LogIndex index) const {
 }
 
 // Returns a text for the trace about the entries that the node has just proposed, such as "proposes
-// entry 7", followed by the entry's commands. Leaves out commands that already appear in `causes`,
-// the first half of the trace line.
+// entry 7", followed by the entry's commands. `causes` is the text that the same trace line already
+// contains. Commands that appear there are not repeated.
 std::string TallyHost::proposals_text(const std::string& causes) const {
   const Log& log = node_->raft().log();
   std::string text;

@@ -1,5 +1,6 @@
 // TallyHost is a simulated computer on which one of Tally's own nodes runs. It creates the node
-// from the parameters of the run, and shows the node's messages and disk writes to the oracles.
+// from the parameters of the run, and passes the node's messages and disk writes to the simulator's
+// checks.
 #pragma once
 
 #include <cstdint>
@@ -26,19 +27,20 @@ NodeStatus status_of(const Node& node);
 
 class TallyHost final : public Host, private tally::Network {
  public:
-  // `local_reads` simulates clients that run in the process of the node. It may be null.
+  // Creates a simulated computer that runs one Tally node. The optional `local_reads` simulates
+  // clients that read from within the node's own process, as the Redis front end does.
   TallyHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
             LocalReads* local_reads = nullptr);
 
-  // Checks whether the node has recovered completely from damage to its disk. If so, is_damaged()
-  // becomes false. While the host is damaged, call this each time that its node has run.
+  // Makes is_damaged() false if the node has recovered completely from the damage to its disk. As
+  // long as is_damaged() is true, call this after every wake-up of the node.
   void settle_damage();
   // Returns true if this host's disk has ever silently lost a write. The node may then lack log
-  // entries that it has acknowledged, and the oracles must not blame it for that.
+  // entries that it has acknowledged, and the simulator must not report this as a bug in the node.
   bool has_lost_write() const { return lost_index_ != LogIndex(0); }
-  // A node writes its log in numbered batches. Returns the number of a batch that the node must
-  // find on its disk when it starts. If this batch is missing, the node knows that it has lost
-  // data.
+  // Returns the number of a write to the log (a batch) that is known to have reached this node's
+  // disk. When the node starts, it looks for this batch. If the batch is missing, the node knows
+  // that it has lost data.
   uint64_t known_batch() const { return known_batch_; }
   // The id of the node's data directory. It changes when the fault NEW_DISK replaces the directory.
   uint64_t directory_id() const { return directory_id_; }
@@ -82,7 +84,7 @@ class TallyHost final : public Host, private tally::Network {
 
   TallyOracles& oracles_;
   LocalReads* const local_reads_;
-  // The node and its log. Both are empty while the host is down.
+  // The node and its write-ahead log. Both are nullopt while the host is down.
   std::optional<Wal> wal_;
   std::optional<Node> node_;
   // The index of the last log entry that the fault LOST_WRITE has removed from this disk, or 0 if
@@ -92,15 +94,14 @@ class TallyHost final : public Host, private tally::Network {
   // id of the data directory is computed from this number.
   uint64_t disk_number_ = 0;
   uint64_t directory_id_ = 0;
-  // A node writes its log entries in numbered batches. This is the number of the newest batch that
-  // was ever written to this host's log.
+  // The number of the newest batch of log entries that was ever written to this host's disk.
   uint64_t newest_batch_ = 0;
-  // The node writes its log in numbered batches. If it cannot find this batch at its start, it
-  // knows that it has lost data.
+  // The number of a batch of log writes that the node is known to have made. If its log ends before
+  // this batch after a restart, the node has lost data.
   //
-  // A real node learns this number from its peers, so the number lags behind. To imitate this, the
-  // simulator uses 0 before the first sync, and 1 afterwards. It raises the number to newest_batch_
-  // only when a fault wipes the disk or restores an old copy.
+  // A real node learns this number from its peers, whose knowledge is often out of date. To imitate
+  // this, the simulator keeps the number low: 0 before the first sync, and 1 afterwards. It raises
+  // the number to newest_batch_ only when a fault wipes the disk or restores an old copy.
   uint64_t known_batch_ = 0;
 };
 

@@ -72,16 +72,18 @@ void TallyOracles::on_start(const TallyHost& host) {
   Watched& watched = nodes_[host.number()];
   watched.directory_id = host.directory_id();
   const Raft& raft = host.node().raft();
-  // The node must have everything that was durable before the restart. It may have more, because a
-  // write that was never synced can also survive a crash.
+  // The node has just started. Check that it has recovered everything that was durable when it
+  // stopped. It may have recovered more, because a write that was never synced can also survive a
+  // crash.
   const Media before = std::move(watched.media);
-  // The term and the vote that the node must still have after the restart. Normally, these are the
-  // last ones that it made durable. If disk damage has destroyed them, use the values from before
-  // the damage, because the node may be restarting from an intact copy of its disk.
+  // The term and the vote that the node must still have after the restart: the last ones that it
+  // made durable. If disk damage has made the node forget them, compare with the values from before
+  // the damage. They matter again if the node now restarts from an undamaged copy of its disk.
   const HardState& promised = watched.votes_lost ? watched.lost.hard_state : before.hard_state;
-  // The node must still have its vote. If damage has destroyed the vote, the placeholder
-  // kForgottenVote is just as good, because it stops the node from voting again in that term. A
-  // node can start with this placeholder if it crashed right after finishing its repair.
+  // The restarted node must still know for whom it has voted. If disk damage has destroyed the
+  // vote, the placeholder kForgottenVote is just as good, because it stops the node from voting
+  // again in that term. The repair of the damage leaves this placeholder behind, so a node that
+  // crashed right after its repair can start with it.
   const NodeId vote = raft.hard_state().voted_for;
   const bool keeps_vote = promised.voted_for == kNoNode || promised.voted_for == kForgottenVote ||
                           vote == promised.voted_for ||
@@ -105,15 +107,16 @@ void TallyOracles::on_start(const TallyHost& host) {
     }
   } else {
     check_kept(host, before);
-    // A repair also ends if the damaged disk was replaced by an intact copy before this restart.
-    // The node then has all its lost entries again.
+    // The node may have been repairing a damaged log before this restart. If its disk was replaced
+    // by an intact copy in the meantime, it has all its lost entries again, and the repair is over.
     if (watched.repairing && has_entries(host, watched.lost.terms)) {
       watched.repairing = false;
       watched.lost.terms.clear();
     }
   }
-  // Do not clear `repairing` here, even if the repair is over. Leave that to after_step(), which
-  // also checks that the node has got all the entries that it needs.
+  // Do not clear `repairing` here, even if the node has finished repairing its damaged log. Leave
+  // that to after_step(), which also checks that the repair has brought back all necessary log
+  // entries.
   watched.repairing |= raft.is_repairing();
   watched.votes_lost = raft.votes_lost();
   watched.media = Media{raft.hard_state(), committed_terms(raft.log().base_index())};
@@ -196,8 +199,9 @@ std::vector<Term> TallyOracles::committed_terms(LogIndex last) const {
 }
 
 // Called when a snapshot has replaced the beginning of the node's log. Checks that the snapshot
-// ends with a committed entry. Also copies the terms and hashes of the replaced entries from
-// ledger_ to `watched`, because later checks need them.
+// ends with a committed entry. Later checks still need the terms and hashes of the replaced
+// entries. So this function copies them into `watched` from ledger_, the list of all committed
+// entries.
 void TallyOracles::begin_log(const TallyHost& host, Watched& watched) {
   const EntryMark& base = host.node().raft().log().base();
   const uint64_t count = base.index.value();
@@ -242,14 +246,15 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
   nodes_[host.number()] = std::move(fresh);
 }
 
-// Returns what this class remembers about `member`. A host that has lost its disk runs a new node
-// with the same id. If `member` still describes the old node, the function returns the old node's
-// data.
+// Returns what this class remembers about the node `member`. Several nodes can have had the same
+// id, because a node that loses its disk is replaced by a new one with that id. If `member` refers
+// to a replaced node, returns the data of that old node.
 const TallyOracles::Watched& TallyOracles::watched_as(const Member& member) const {
   const Watched& newest = nodes_[member.id.value() - 1];
   for (const Watched& earlier : newest.earlier) {
-    // Find the node by the id of its data directory. The id 0 stands for one of the group's
-    // original members, so it matches the host's oldest node, which comes first in this loop.
+    // Each node that has run on this host had its own data directory, so compare the directory ids.
+    // The group's original members are listed with the id 0. So 0 matches the host's oldest node,
+    // which comes first in this loop.
     if (member.directory_id == 0 || member.directory_id == earlier.directory_id) return earlier;
   }
   return newest;
@@ -267,8 +272,8 @@ void TallyOracles::undamaged(const TallyHost& host, const std::string& message) 
           fmt::format("{}: {}", name_of(host), message));
 }
 
-// Called when disk damage has made the node forget its votes. Deletes the node's votes for itself
-// in terms that no other node has reached.
+// Called when disk damage has made the node forget its votes. The simulator's checks then forget
+// some of them too: the node's votes for itself in terms that no other node has reached.
 //
 // For example, the node has voted for itself in term 5, while all others are still in term 4.
 // Nobody relies on this vote, so it is not a violation if the node later votes for another
@@ -332,8 +337,9 @@ void TallyOracles::on_media(uint32_t host, std::string_view bytes) {
 
 void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
   Watched& watched = nodes_[host.number()];
-  // A node under repair must not vote or acknowledge entries. Update `watched.repairing` before
-  // checking this, because the repair may have ended in the step that sends this message.
+  // While a node's damaged log is being repaired, the node must not vote or acknowledge entries.
+  // The repair may have ended just before this message was sent, so first let check_repair() update
+  // `watched.repairing`.
   if (watched.repairing) check_repair(host, watched);
   if (watched.repairing) check_silence(host, envelope.message);
   Term term_shown;
@@ -364,8 +370,8 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
   needless_elections_.on_send(host, envelope, *this);
 }
 
-// Checks a message from a node that is under repair: such a node must neither vote nor acknowledge
-// entries.
+// Checks a message from a node whose damaged log is still being repaired. Such a node must neither
+// vote nor acknowledge entries.
 void TallyOracles::check_silence(const TallyHost& host, const Message& message) {
   const auto* reply = std::get_if<VoteReply>(&message);
   if (std::holds_alternative<VoteRequest>(message) || (reply != nullptr && reply->granted)) {
@@ -400,17 +406,18 @@ void TallyOracles::check_vote_shown(const TallyHost& host, Watched& watched, Ter
 }
 
 // Called when the leader asks the node `to` to take over. Checks that the leader's whole log is
-// durable on that node. Otherwise the node could lose the election, or entries that clients are
-// waiting for could be lost.
+// durable on that node. Otherwise, the node could lose the election. Or it could win, and then
+// overwrite the uncommitted entries that it lacks, although clients are waiting for them.
 void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
-  // Skip the check if the leader has been removed from the group. Such a leader steps down as soon
-  // as its removal is committed, so it cannot wait until `to` has the whole log.
+  // A leader that has been removed from the group may hand over to a node that still lacks entries,
+  // so do not check it. Such a leader steps down as soon as its removal is committed, and cannot
+  // wait for its successor to catch up.
   const Members& members = host.node().raft().members();
   const Member* member = members.find(to);
   if (!members.is_voter(host.id()) || member == nullptr) return;
   const Watched& chosen = watched_as(*member);
-  // Skip the check if a disk fault may have destroyed entries on the node `to`. The leader is not
-  // to blame if the node has lost entries after acknowledging them.
+  // Do not check the log of the chosen successor `to` if a disk fault may have destroyed entries in
+  // it. The leader cannot know that entries were lost after `to` had acknowledged them.
   if (chosen.repairing || chosen.lost_write) return;
   const Log& log = host.node().raft().log();
   const std::vector<Term>& terms = chosen.media.terms;
@@ -430,8 +437,8 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
   if (match == 0) return;
   const std::optional<SnapshotId>& snapshot = host.node().raft().snapshot();
   if (snapshot && reply.match_index <= snapshot->last.index) {
-    // A newer snapshot may already have replaced the acknowledged one. So accept any durable
-    // snapshot that covers the acknowledged entries.
+    // The node may have replaced its snapshot with a newer one since it created this reply. So
+    // accept any durable snapshot that covers the entries up to `reply.match_index`.
     const bool is_covered = host.disk().has_media_file(
         [&](const std::string& name) { return snapshot_index(name) >= reply.match_index; });
     if (is_covered) return;
@@ -440,9 +447,10 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
                         name_of(host), match, snapshot->last.index.value()));
     return;
   }
-  // Find the term of the acknowledged entry. Normally, it can be read from the node's log. But if
-  // the node has entered a newer term since it created the reply, the new leader may have
-  // overwritten the entry. In that case, use `watched.terms`, which still describes the old log.
+  // Find the term of the last entry that the node acknowledges in `reply`. Normally, it can be read
+  // from the node's log. But if the node has entered a newer term since it created the reply, the
+  // new leader may have overwritten the entry. In that case, use `watched.terms`, which still holds
+  // the terms of the old entries.
   const Raft& raft = host.node().raft();
   Term claimed;
   if (reply.term < raft.term()) {
@@ -492,7 +500,8 @@ void TallyOracles::after_step(const TallyHost& host) {
   needless_elections_.after_step(host, *this);
 }
 
-// Called when the term or the vote of a node has changed.
+// Checks that the node's term has not gone back, and that the node has not changed its vote within
+// a term. Called when the term or the vote has changed.
 void TallyOracles::check_terms(const TallyHost& host, Watched& watched) {
   const HardState& now = host.node().raft().hard_state();
   if (now.term < watched.hard_state.term) {
@@ -597,10 +606,13 @@ MemberChanges TallyOracles::member_changes() const {
   return result;
 }
 
-// Returns true if the node may begin an election (§4.2.2). It must be a voter in the last list of
-// members that it knew to be committed before this step, or in a later list in its log.
+// Returns true if the node may begin an election (§4.2.2). For this, it must be a voter in at least
+// one of these lists of members:
+// - The newest list that the node knew to be committed before this step.
+// - Any later list in its log.
 //
-// If the host has lost its disk, lists that describe its old node do not count.
+// A host that loses its disk starts a new node with the same id. The new node does not inherit the
+// old node's place in these lists.
 bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const auto& [since, members] = watched.members_at[i];
@@ -628,8 +640,8 @@ bool TallyOracles::are_quorum(const std::vector<NodeId>& ids) const {
 
 // Checks the timestamp of an entry that appears in a log for the first time. Timestamps must
 // advance about as fast as the simulated time. For example, an entry that was created 100 ms after
-// the previous one should have a timestamp about 100 ms later. They may advance more slowly only if
-// the leader has changed.
+// the previous one should have a timestamp about 100 ms later. The difference may be smaller only
+// after a change of leader, because timestamps do not count the time without a leader.
 void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const Placed& entry) {
   const Raft& raft = host.node().raft();
   const std::vector<Placed>& earlier = placed_[index.value() - 2];
@@ -648,9 +660,9 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
   if (advanced > passed + drift + (entry.jumped - before->jumped).count()) {
     return violate("log time", "log time runs ahead of the clocks", told());
   }
-  // Also check that the timestamps in the log do not advance too slowly, but only if the same
-  // leader wrote both entries. Log time stands still while there is no leader, so it may fall
-  // behind when the leader changes.
+  // Also check that the timestamps in the log do not advance more slowly than true time. This
+  // applies only if the same leader wrote both entries, because the timestamps leave out any time
+  // during which there was no leader.
   const bool same_leader =
       entry.term == before->term && raft.is_leader() && raft.term() == entry.term;
   if (same_leader && advanced < passed - drift) {
@@ -658,9 +670,9 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
   }
 }
 
-// Checks that a quorum has voted for this new leader. This check is needed only after the members
-// have changed or a node has lost its disk. Until then, it is enough to check that no node votes
-// twice in a term.
+// Checks that a quorum has voted for this new leader. This is needed only after the members have
+// changed or a node has lost its disk. Until then, the voters are always the same, so it is enough
+// to check that none of them votes twice in a term.
 void TallyOracles::check_elected(const TallyHost& host, const Watched& watched) {
   const bool is_first_group = std::all_of(nodes_.begin(), nodes_.end(),
                                           [](const Watched& each) { return each.earlier.empty(); });
@@ -707,9 +719,9 @@ void TallyOracles::check_leader(const TallyHost& host, Watched& watched) {
           {}, {}, LogIndex(count));
 }
 
-// Returns true if the entry is durable on this node's disk. During a repair, the result is also
-// true for entries that the damage has destroyed. The leader may not know of the damage yet, so it
-// is allowed to rely on them.
+// Returns true if the entry is durable on this node's disk. While the node is repairing a damaged
+// log, the entries that it has lost count as durable, too. The leader may not know of the loss yet,
+// so it is allowed to rely on them.
 bool TallyOracles::holds(const Watched& watched, LogIndex index, Term term) {
   const auto held = [&](const std::vector<Term>& terms) {
     return index.value() <= terms.size() && terms[index.value() - 1] == term;
@@ -728,7 +740,8 @@ std::vector<NodeId> TallyOracles::media_holders(LogIndex index, Term term) const
 // Returns true if the entry with this index and term is durable on a quorum.
 //
 // If a later entry changes the members, a quorum of either the old or the new members is enough.
-// The leader may have committed the entry just before it began the change, in the same step.
+// The old members count because the leader may have committed the entry just before it began the
+// change.
 bool TallyOracles::is_on_quorum(const Watched& watched, LogIndex index, Term term) const {
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const LogIndex since = watched.members_at[i].index;
@@ -788,8 +801,9 @@ void TallyOracles::check_commit(const TallyHost& host, Watched& watched) {
   watched.commit_index = commit;
 }
 
-// Called when a leader has answered reads under its lease. No newer leader may commit anything
-// while the lease lasts, so it is a violation if another node has a higher commit index.
+// Called when a leader has answered reads without asking a quorum, because it holds a lease. The
+// lease promises that no newer leader commits anything for a while. So it is a violation if another
+// node has a higher commit index.
 void TallyOracles::check_lease(const TallyHost& host) {
   const Node& node = host.node();
   const LogIndex known = node.raft().commit_index();

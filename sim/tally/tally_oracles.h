@@ -74,14 +74,16 @@ class TallyOracles final : public Oracles {
 
   // Call this when the host's node has started.
   void on_start(const TallyHost& host);
-  // Returns true if a fault may silently remove `entries` from the host's disk. This is allowed
-  // only if each entry is also durable on a quorum of other nodes. If the result is true, the
-  // entries are recorded as lost, so the caller must really remove them.
+  // Asks for permission to remove `entries` silently from the host's disk, as a simulated fault.
+  // Permission is given only if each entry is also durable on a quorum of other nodes. In this
+  // case, the function records the entries as lost and returns true. The caller must then really
+  // remove them.
   bool may_lose(uint32_t host, const std::vector<Entry>& entries);
   // Call this when the host has lost its data directory, before it starts a new node with an empty
   // one.
   void on_new_disk(const TallyHost& host);
-  // Call this when the host's node has refused to start. This is always a violation.
+  // Call this when the node on `host` has refused to start from its data directory. This must never
+  // happen, so the function always reports a bug.
   void on_start_refused(const TallyHost& host);
   // Call this before a message is delivered to the host's node.
   void on_receive(const TallyHost& host, const Envelope& envelope) {
@@ -92,7 +94,7 @@ class TallyOracles final : public Oracles {
   // Call this before a message from the host's node is sent.
   void on_send(const TallyHost& host, const Envelope& envelope);
   // Call this for each write that a sync has made durable on the host's disk, in the order of the
-  // writes. The oracles decode `bytes` to learn which log entries, terms and votes are durable.
+  // writes. This class decodes `bytes` to learn which log entries, terms and votes are durable.
   void on_media(uint32_t host, std::string_view bytes);
   // Call this each time that the host's node has run.
   void after_step(const TallyHost& host);
@@ -114,8 +116,9 @@ class TallyOracles final : public Oracles {
     LogTime log_time;
     // The virtual time at which the entry was first seen in a log.
     VirtualTime seen_at;
-    // How far faults had set clocks forward when the entry was first seen, added up over all hosts.
-    // A leader takes log_time from its clock, so check_log_time() must allow for these jumps.
+    // The sum of all forward clock jumps, on all hosts, that faults had caused before the entry was
+    // first seen. A leader takes log_time from its clock, so check_log_time() must allow for these
+    // jumps.
     Duration jumped;
   };
   struct Committed {
@@ -144,15 +147,15 @@ class TallyOracles final : public Oracles {
     bool is_committed = false;
     bool is_rolled_back = false;
   };
-  // The state that one node had after it last ran. When the node has run again, this class compares
-  // its new state with this one to find out what has changed.
+  // The state of one node after the last event that it handled. After the node's next event, this
+  // class compares the new state with this one to find out what has changed.
   struct Watched {
     // The id of the node's data directory.
     uint64_t directory_id = 0;
     HardState hard_state;
     LogIndex commit_index;
     LogIndex applied_index;
-    // The term in which the node was the leader when it last ran, or 0 if it was not a leader.
+    // The node's term if it was the leader after its most recent step, and otherwise 0.
     Term leads_term;
     // For each entry of the node's log, from index 1: a hash over this entry and all entries before
     // it.
@@ -164,9 +167,9 @@ class TallyOracles final : public Oracles {
     // for each log entry that changes the members.
     std::vector<MembersAt> members_at;
     Media media;
-    // The last index that the node's durable snapshot covers. A node stores a snapshot before it
-    // updates its log, so the entries up to this index can be durable although `media` does not
-    // list them.
+    // The last index that the node's durable snapshot covers. The entries up to this index count as
+    // durable even if the log on the disk (`media`) lacks them. This can happen because a node
+    // stores a snapshot before it updates its log.
     LogIndex snapshot_index;
     // For each term, the candidate that the node has voted for, as seen in the messages that it
     // sent. The map is kept across restarts, because even a restarted node must not vote twice in
@@ -174,22 +177,23 @@ class TallyOracles final : public Oracles {
     std::map<Term, NodeId> votes;
     // True while the node is under repair.
     bool repairing = false;
-    // How many entries were committed when the repair began. The node must have all of them when
-    // the repair ends.
+    // How many entries were committed when the node began to repair its damaged log. The node must
+    // have all of them when the repair ends.
     uint64_t repair_needs = 0;
-    // What was durable on the disk before it was damaged. During the repair, the oracles treat
-    // these entries as if the node still had them. The reason is that the node may have
-    // acknowledged them, and the leader may commit them before it learns of the damage.
+    // What was durable on the node's disk before the disk was damaged. Until the node has repaired
+    // its log, the simulator's checks treat these entries as if it still had them. The reason is
+    // that the node may have acknowledged them, and the leader may commit them before it learns of
+    // the damage.
     Media lost;
-    // True if the node is under repair, and has also forgotten its term and its vote. It must not
-    // vote until the repair is complete.
+    // True if damage to the node's disk has destroyed its stored term and vote. The node must not
+    // vote until it has repaired its log with the leader's help.
     bool votes_lost = false;
-    // True if the host's disk has ever silently lost a write. The node may then lack entries that
-    // it has acknowledged, and this is not its mistake.
+    // True if the host's disk has ever silently lost a write. The simulator then does not count it
+    // as a bug if the node lacks entries that it has acknowledged.
     bool lost_write = false;
-    // The data of the nodes that ran on this host before, oldest first. A host gets a new node each
-    // time that it loses its disk. The old node's data is still needed, because the old node
-    // remains a member until the group removes it.
+    // What this class has recorded about the nodes that ran on this host before, oldest first. A
+    // host gets a new node each time that it loses its disk. The checks still need the old node's
+    // record, because that node remains a member until the group removes it.
     std::vector<Watched> earlier;
   };
 
@@ -245,7 +249,8 @@ class TallyOracles final : public Oracles {
   // Every membership change that a leader has begun, oldest first.
   std::vector<Change> changes_;
   // A summary of the state that every node must have after applying a certain log entry. It is
-  // taken from the first node that the oracles see at this entry.
+  // copied from the first node that the simulator sees with its log applied exactly up to this
+  // entry.
   struct StateAfterEntry {
     NodeId node;  // kNoNode if this class has never seen a node in exactly this state
     uint64_t state_hash = 0;
@@ -255,8 +260,8 @@ class TallyOracles final : public Oracles {
     size_t key_count = 0;
   };
   static std::string difference_text(const TallyHost& host, const StateAfterEntry& known);
-  // One element for each log entry, beginning with entry 1: the state that nodes must have after
-  // it.
+  // For each log entry, the state that a node must have once it has applied that entry. states_[0]
+  // is for entry 1.
   std::vector<StateAfterEntry> states_;
 };
 

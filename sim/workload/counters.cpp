@@ -19,13 +19,14 @@ namespace tally::sim {
 namespace {
 
 // An increment of this size brings a counter close to the limit of int64_t. It must be a multiple
-// of the other increments, which are 1, 10 and 100. Otherwise, the linearizability checker would
-// have a much harder search, and might not reach a verdict.
+// of the other increments, which are 1, 10 and 100. The linearizability checker's fast search works
+// only if each size divides the next larger one, and its slow search might not reach a verdict.
 constexpr int64_t kEdgeDelta = 9'223'372'036'854'775'800;
 
 // The kinds of random choices that this workload makes, such as the size of an increment (kDelta).
 // Each kind passes its own number to draw() (core/draw.h), and so gets independent random values.
-// The numbers that are missing from this list are taken by sim/world/sim_clients.cpp.
+// The numbering has gaps, because sim/world/sim_clients.cpp uses the other numbers for its own
+// choices.
 enum Aspect : uint64_t {
   kName = 3,
   kDelta = 4,
@@ -34,9 +35,9 @@ enum Aspect : uint64_t {
   kBounded = 10,
   kEdge = 11,
 };
-// A made-up lane number for choosing the properties of the counters, such as their bounds. bits()
-// computes random numbers from the lane number of a client, but no client makes these choices. The
-// number is so high that no real client has it.
+// Passed to bits() to choose random properties of the counters, such as their bounds. bits()
+// normally gets a number that identifies the client for which it makes a random choice. The
+// counters belong to no client, so they use this number, which is too high for any real client.
 constexpr uint64_t kNameKey = 1'000'000;
 
 Increment increment_of(const ClientOperation& operation) {
@@ -117,8 +118,9 @@ Operation::Status CounterWorkload::record(const OperationId& id, const ClientOpe
                                           Ending ending) {
   std::string_view reply = ending.reply;
   const CounterAnswer answer = take_answer(reply);
-  // A pipelined command is an increment followed by a read. Its status is kOk even if the increment
-  // was refused. So look at the increment's own answer to find the status for the history.
+  // A pipelined command is an increment followed by a read. The command as a whole ends with kOk
+  // even if the increment was refused. The history must record such an increment as rejected, so
+  // look at the increment's own answer.
   const bool pipelined = operation.manner() == ClientOperation::PIPELINED;
   const bool refused = pipelined && answer.error != CounterAnswer::Error::kNone;
   if (ending.status == Operation::Status::kOk && refused) {

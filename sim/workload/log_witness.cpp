@@ -251,8 +251,8 @@ void LogWitness::check_command(const OperationId& id, const Ending& expected, Or
 void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
                        RunResult& /*result*/) {
   if (oracles.violation()) return;
-  // Sort the queries by the log index at which they were answered. Queries with the same index have
-  // seen the same state, so sort those by their start times. This keeps them in an order that
+  // Sort the queries by the index of the last log entry that their answer includes. Queries with
+  // the same index have seen the same state. Sort those by their start times, so that their order
   // agrees with real time.
   std::sort(queries_.begin(), queries_.end(), [](const Seen& a, const Seen& b) {
     return std::tuple(a.ending.index, a.ending.invoke_ns, a.id) <

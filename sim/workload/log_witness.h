@@ -35,8 +35,8 @@ namespace tally::sim {
 
 class LogWitness final : public Workload {
  public:
-  // `machine` is the state machine to test, in its initial state. `requests` says what the clients
-  // ask it. Both must outlive this object.
+  // `machine` is the state machine to test, in its initial state. `requests` creates the commands
+  // and queries that the clients send. Both must outlive this object.
   LogWitness(uint64_t seed, const StateMachine& machine, const SimpleWorkload& requests)
       : seed_(seed), machine_(machine), requests_(requests) {}
 
@@ -61,8 +61,8 @@ class LogWitness final : public Workload {
     OperationId id;
     ClientOperation operation;
     Ending ending;
-    // Used only for commands. True once the replay of the log has executed this command. A second
-    // execution is a violation.
+    // After the run, the log is replayed to check the answers. True once this replay has executed
+    // the command. A second execution is a violation. Not used for queries.
     bool executed = false;
   };
 
@@ -77,8 +77,8 @@ class LogWitness final : public Workload {
   const uint64_t seed_;
   const StateMachine& machine_;
   const SimpleWorkload& requests_;
-  // All entries that any node has committed, in the order of the log. After the run, the model (a
-  // second state machine) executes them again.
+  // All entries that any node has committed, in the order of the log. After the run, a second state
+  // machine executes them again, to find out which answers the clients should have got.
   std::vector<Entry> log_;
   std::map<OperationId, Seen> commands_;
   // All queries that were answered.

@@ -16,9 +16,9 @@
 namespace tally::sim {
 namespace {
 
-// A second version of the class Records, which was written independently of it. It has no index, no
-// limits and no snapshots. It understands only requests in the form in which draw_command() and
-// draw_query() write them.
+// A simple, independently written version of the class Records, against which the simulator checks
+// the real one. It has no search index, no limits and no snapshots. It understands only requests in
+// the form in which draw_command() and draw_query() write them.
 class RecordsModel final : public StateMachine {
  public:
   std::string command_error(std::string_view /*command*/) const override { return {}; }
@@ -111,8 +111,9 @@ class RecordsModel final : public StateMachine {
       }
       std::istringstream stream(plain);
       stream >> verb >> table;
-      // The next word is the record's ID with an optional version, such as "host1" or "host1@7". If
-      // the request has a {selector} instead of an ID, this word is only "@7", or is missing.
+      // The next word is the record's ID with an optional version, such as "host1" or "host1@7". A
+      // request can instead select records by their labels, written in braces. It then has no ID,
+      // so this word is only "@7", or is missing.
       if (begin == std::string_view::npos || text.substr(end + 1).starts_with('@')) stream >> id;
       const size_t at = id.find('@');
       if (at != std::string::npos) version = std::stoull(id.substr(at + 1));
@@ -215,9 +216,9 @@ std::string draw_command(uint64_t random) {
   };
   const bool by_selector = pick(random, 4, 4) == 0;
   std::string target = by_selector ? "{" + draw_selector(random) + "}" : draw_id(random);
-  // Add "@VERSION" to one command in four. Such a command is refused if the record has changed
-  // since that version. The version is random and below 200. Real versions keep growing, so
-  // refusals become more frequent later in the run.
+  // Add "@VERSION" to one command in four. Such a command is refused if the record's version is
+  // newer than VERSION. VERSION is random and below 200, whereas the records' versions keep
+  // growing. So refusals become more frequent later in the run.
   if (pick(random, 5, 4) == 0) target += fmt::format("@{}", pick(random, 6, 200));
   const std::string place = fmt::format("{} {}", draw_table(random), target);
   switch (pick(random, 7, 8)) {

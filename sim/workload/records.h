@@ -1,5 +1,7 @@
-// The workload for labelled records (core/records/records.h), and an independent model of them. To
-// simulate the records instead of the counters, use `--set workload.records=true`.
+// Lets the simulator test the state machine Records (core/records/records.h), which stores records
+// with labels such as env=prod. This file provides the clients' requests, and an independent
+// implementation against which the answers are checked. To simulate Records instead of the
+// counters, use `--set workload.records=true`.
 #pragma once
 
 #include "sim/workload/simple_workload.h"

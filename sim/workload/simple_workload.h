@@ -1,13 +1,12 @@
-// SimpleWorkload says what the simulated clients ask a state machine of your own. Two short
-// functions are enough:
+// To test your own state machine in the simulator, write a SimpleWorkload. It creates the requests
+// that the simulated clients send. Two short functions are enough:
 //
 //     std::string command(uint64_t random) { return random % 2 == 0 ? "on" : "off"; }
 //     std::string query(uint64_t) { return "is it on?"; }
 //     const SimpleWorkload workload = {.command = command, .query = query};
 //
-// LogWitness (sim/workload/log_witness.h) uses it to let the clients send requests, and to check
-// the answers. tools/simulate.h makes a complete program out of a state machine and a
-// SimpleWorkload.
+// LogWitness (sim/workload/log_witness.h) passes these requests to the clients, and checks the
+// answers. tools/simulate.h makes a complete program out of a state machine and a SimpleWorkload.
 #pragma once
 
 #include <cstdint>

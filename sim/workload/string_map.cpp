@@ -20,9 +20,9 @@ std::vector<std::string> words_in(std::string_view text) {
   return words;
 }
 
-// An independent version of StringMap. The simulator compares the answers of this version with
-// those of the nodes. This version stores all writes in a list. To find the value of a key, it
-// looks for the newest write to this key.
+// A second implementation of StringMap, against which the simulator checks the answers of the
+// nodes. It deliberately works differently from theirs: it stores all writes in a list, and finds
+// the value of a key by looking for the newest write to this key.
 class StringMapModel final : public StringMap {
  public:
   bool apply(LogTime /*time*/, std::string_view command, std::string& reply) override {

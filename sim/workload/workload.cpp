@@ -9,7 +9,7 @@
 namespace tally::sim {
 namespace {
 
-// The arguments of set_state_machine(). Null if this function was not called.
+// The arguments that were passed to set_state_machine(). Both are null until it is called.
 const StateMachine* own_machine = nullptr;
 const SimpleWorkload* own_requests = nullptr;
 

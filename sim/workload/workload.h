@@ -40,7 +40,8 @@ struct OperationId {
   // The lane that executes the operation. A lane is like a thread of a client: it executes one
   // operation at a time, and a client can have several (see sim/world/sim_clients.h).
   uint64_t lane = 0;
-  // The number of the operation within `lane`: 1 for the first, 2 for the second, and so on.
+  // The position of the operation among all operations with the same `lane`: 1 for the first, 2 for
+  // the second, and so on.
   uint64_t sequence = 0;
 
   auto operator<=>(const OperationId&) const = default;
@@ -48,15 +49,16 @@ struct OperationId {
 
 // What a client has learned about one of its operations.
 struct Ending {
-  // kRejected means that the state machine has refused the command. kFailed means that the command
-  // never reached the state machine, and never will.
+  // How the operation has ended. Two of the values are easy to confuse: kRejected means that the
+  // state machine has refused the command. kFailed means that the command never reached the state
+  // machine, and never will.
   Operation::Status status = Operation::Status::kUnknown;
   // When the client first sent the request, and when the operation ended, in nanoseconds of virtual
   // time. `return_ns` is empty if the operation was still open at the end of the run.
   int64_t invoke_ns = 0;
   std::optional<int64_t> return_ns = {};
-  // For a command, the index of its log entry. For a read, the index of the last entry that the
-  // answer includes (see ClientResponse::index).
+  // For a command, the index of its log entry. For a read, the answer shows the state after the
+  // entry with this index was applied (see ClientResponse::index).
   LogIndex index = {};
   // What the state machine has answered.
   std::string reply = {};
@@ -71,22 +73,23 @@ class Workload {
 
   // ---- What the clients do
 
-  // Chooses a command at random, and writes it into `operation`. The same id must always give the
-  // same command.
+  // Chooses a pseudo-random command for the operation `id`, and writes it into `operation`. The
+  // same `id` must always give the same command.
   virtual void draw_command(const OperationId& id, ClientOperation& operation) const = 0;
   // Chooses a query, and writes it into `operation`. The choice must depend only on `random`, which
   // is a random number.
   virtual void draw_query(uint64_t random, ClientOperation& operation) const = 0;
-  // Writes a command into `operation`. At the end of the run, the simulator sends this command to
-  // test whether the nodes can still commit entries.
+  // Chooses the command that the simulator sends at the end of the run, to test whether the nodes
+  // can still commit entries. Stores it in `operation`.
   virtual void choose_probe(ClientOperation& operation) const = 0;
   // Encodes `operation` in the format of the state machine. The client sends the result to the
-  // nodes: as a query if `operation.get()` is true, and otherwise as a command. A workload can add
-  // `id` to a command, in order to recognise the command in the log.
+  // nodes: as a query if the operation is a read (its field `get` is true), and otherwise as a
+  // command. An implementation can add `id` to a command, in order to recognise the command in the
+  // log.
   virtual std::string request(const OperationId& id, const ClientOperation& operation) const = 0;
   // Returns a command that an attacker sends in the client's name, while the client executes
-  // `operation`. The nodes must refuse this forged command. Choose it so that judge() notices if
-  // they execute it.
+  // `operation`. The nodes must refuse this forged command. It should have a visible effect if they
+  // execute it anyway, so that judge() finds a wrong answer after the run.
   virtual std::string forged_command(const ClientOperation& operation) const = 0;
 
   // ---- Judging the answers
@@ -97,7 +100,8 @@ class Workload {
   // at the end of the run.
   //
   // Returns the operation's status for the statistics of the run. This is normally `ending.status`,
-  // but the workload may correct it, for example if it finds a refusal in the reply.
+  // but the workload may correct it. For example, kOk becomes kRejected if the reply shows that an
+  // increment was refused.
   virtual Operation::Status record(const OperationId& id, const ClientOperation& operation,
                                    Ending ending) = 0;
   // Called once, after the run. Checks the answers to all recorded operations, and reports wrong
@@ -118,16 +122,19 @@ class Workload {
   virtual std::string command_text(std::string_view command) const = 0;
   virtual std::string query_text(std::string_view query) const = 0;
   virtual std::string reply_text(std::string_view reply) const = 0;
-  // Adds all recorded operations to `story`, so that `tallysim report` can draw them. There is no
-  // need to override this if the workload already puts its operations into RunResult::history.
+  // Adds the clients' operations to `story`, the record of the run that `tallysim report` draws.
+  // There is no need to override this if the workload already puts its operations into
+  // RunResult::history.
   virtual void add_requests_to(Story& story) const { static_cast<void>(story); }
 };
 
-// Makes all later runs in this process simulate `machine`, whichever state machine their parameters
-// select. `requests` generates the commands and queries of the clients. Both must outlive all runs.
+// Makes all later runs in this process simulate `machine`, instead of the state machine that their
+// parameters select. `requests` generates the commands and queries of the clients. Both arguments
+// must outlive all runs.
 void set_state_machine(const StateMachine& machine, const SimpleWorkload& requests);
 
-// Returns the workload for the state machine of a run.
+// Creates the object that generates the clients' requests and checks the answers. Its type depends
+// on which state machine the run simulates.
 std::unique_ptr<Workload> make_workload(uint64_t seed, const Params& params);
 // Returns true if a run with these parameters simulates the counters, and not another state
 // machine.

@@ -27,12 +27,13 @@ class Cluster {
   // the simulator can check only the answers that the clients get.
   virtual bool has_status() const = 0;
 
-  // Returns true if the host's node may receive this message, which has just arrived. Returns false
-  // if a real node would have refused the sender, for example because the sender has lost its data.
+  // Returns true if the node on this host may receive the message, which has just arrived. Returns
+  // false if a real node would have refused the sender's connection. For example, a real node
+  // refuses a peer whose disk was wiped, because that peer has forgotten its votes and its log.
   virtual bool admit(const Host& /*host*/, const Packet& /*packet*/, VirtualTime /*sent_at*/) {
     return true;
   }
-  // Called each time that the host's node has run. Lets the oracles check the node.
+  // Called each time that the host's node has run, to check that the node has broken no rule.
   virtual void after_step(Host& host) = 0;
 
   // ---- Changes of the members
@@ -42,22 +43,26 @@ class Cluster {
   // faults CHANGE_MEMBERS and NEW_DISK. `targets` are the hosts that the fault acts on.
   virtual std::optional<std::vector<Member>> next_members(
       const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const = 0;
-  // Returns true if `host` must get an empty disk before `leader` can add it to the group.
+  // Returns true if `host` must get an empty disk before `leader` can add it to the group. In
+  // Tally, for example, a removed node may come back only without its old data.
   virtual bool needs_new_disk(const Host& /*leader*/, const Host& /*host*/) const { return false; }
-  // Called before the simulator tries to give the host an empty disk. The old node may still run.
+  // Called before the simulator replaces the host's disk with an empty one. At this point, the old
+  // node might still be running, and the replacement can still be cancelled.
   virtual void before_new_disk(const Host& /*host*/) {}
   // Called when the host gets an empty disk. The old node has stopped, and no new one runs yet.
   virtual void on_new_disk(const Host& /*host*/) {}
 
-  // ---- Local reads, whose clients run in the same process as a node
+  // ---- Local reads: reads by a client that runs in the same process as a node
 
-  // The simulator calls start_local_reads() when the run begins, stop_local_reads() when the faults
-  // end, and finish_local_reads() after the last event.
+  // These functions control the clients that read from a node within the node's own process.
+  // start_local_reads() starts them when the run begins. stop_local_reads() stops them when the
+  // faults end. finish_local_reads() submits their answers for checking after the last event.
   virtual void start_local_reads() {}
   virtual void stop_local_reads() {}
   virtual void finish_local_reads() {}
-  // Begins the next read of the client that runs in the same process as the host's node. Returns
-  // the request for the node, or nullopt if there is none.
+  // Each node can have a client in its own process. This function begins the next read of that
+  // client on the given host. Returns the request to pass to the node, or nullopt if the client has
+  // nothing to read.
   virtual std::optional<Envelope> begin_local_read(const Host& /*host*/) { return std::nullopt; }
 };
 

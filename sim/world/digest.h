@@ -28,24 +28,27 @@ class Digest {
   // The number of events between two checkpoints. A checkpoint is a saved hash of the run so far,
   // and is used to compare two runs.
   static constexpr uint64_t kCheckpointInterval = 64;
-  // After each event, the low 16 bits of the run's hash are saved, to show where two runs begin to
-  // differ. At most this many values are saved, so that long runs do not need too much memory.
+  // The maximum number of hash samples that are saved, so that long runs do not need too much
+  // memory. One sample is taken after each event: the low 16 bits of the hash of all events so far.
+  // Comparing the samples of two runs shows where they begin to differ.
   static constexpr size_t kMarkCountMax = 100'000;
 
-  // Adds one value to the digest. This happens dozens of times in each event, so the function does
-  // only one multiplication. The factor is odd, so two different hashes stay different.
+  // Adds one value to the digest. This happens dozens of times in each event, so for speed the
+  // function does only one multiplication. The factor is odd, because multiplying by an odd number
+  // never turns two different 64-bit values into the same one.
   void fold(uint64_t word) { state_ = (std::rotl(state_, 29) ^ word) * 0x9e3779b97f4a7c15ULL; }
   void fold(std::string_view bytes) { fold(XXH3_64bits(bytes.data(), bytes.size())); }
   // Adds every field of the message to the digest.
   void fold(const Message& message);
 
-  // Finishes the event with this number, counted from 1. Call this after adding the event's values.
+  // Call this after adding all values of an event to the hash. `event` is the event's number,
+  // counted from 1.
   //
-  // The function saves samples of the hash, which show where two runs begin to differ. It saves the
-  // low 16 bits after each event (marks()), and the whole hash after every 64th event
-  // (checkpoints()).
+  // Also saves samples of the hash, which show where two runs begin to differ: the low 16 bits
+  // after each event (marks()), and the whole hash after every 64th event (checkpoints()).
   void end_event(uint64_t event) {
-    // Mix the bits well, so that the low 16 bits depend on all values of this event.
+    // Mix the bits well. marks_ keeps only the low 16 bits of the hash, so these must depend on all
+    // values of this event.
     value_ = draw(state_, event);
     if (event % kCheckpointInterval == 0) checkpoints_.push_back(value_);
     if (marks_.size() < kMarkCountMax) marks_.push_back(static_cast<uint16_t>(value_));

@@ -56,8 +56,8 @@ enum class EventKind : uint8_t {
   // A message arrives at a host. `who` is the host. `a` is the number under which SimNetwork stores
   // the message.
   kDeliver,
-  // The timer of a host's node expires. `who` is the host. `a` numbers the host's timer events, so
-  // that it can ignore all but the newest.
+  // A node's timer expires. `who` is the node's host. `a` is a serial number, which lets the host
+  // ignore all timer events except the newest.
   kTimer,
   // A node handles all input that has arrived since it last ran. `who` is the host. `a` is
   // Host::start_count() at the time of scheduling. The event is ignored if the node has restarted
@@ -65,31 +65,32 @@ enum class EventKind : uint8_t {
   kWake,
   // A disk call completes. `who` is the host. `a` is the id of the call in SimDisk.
   kDisk,
-  // A message arrives at a client. `who` is the client. `a` is the number under which SimNetwork
-  // stores the message.
+  // A message arrives at a client. The field `who` is the client. The field `a` is the id of the
+  // message in SimNetwork.
   kClientReceive,
   // A client notices that its connection to a node is broken. `who` is the client. `a` is the id of
   // the node.
   kClientBroken,
-  // A client begins its next operation. `who` is the client, and `a` is the lane. A client has one
-  // lane for each operation that it can have in flight.
+  // A client begins its next operation. `who` is the client. A client can run several sequences of
+  // operations in parallel, and `a` says which of these lanes continues.
   kClientOperation,
-  // A client's timer expires. `who` is the client. `a` numbers the client's timer events, so that
-  // it can ignore all but the newest.
+  // A client's timer expires. `who` is the client. `a` is a serial number, with which the client
+  // ignores all timer events but its newest.
   kClientTimer,
-  // A fault begins. `a` is the fault's position in the plan.
+  // A fault begins. The event's field `a` is the fault's position in the run's list of faults (the
+  // plan).
   kFault,
   // A fault that acts repeatedly does its next step. For example, a fault of kind FLAP cuts its
   // links, or restores them if they are cut. `a` is the fault's position in the plan.
   kFaultStep,
   // A fault ends. `a` is the fault's position in the plan.
   kFaultEnd,
-  // The simulator checks whether the current phase of the run is over. It does so when the time for
-  // faults is up, and later whenever the nodes reach a deadline for making progress. `who` and `a`
-  // are 0.
+  // The simulator checks whether the current phase of the run is over. A run has a phase with
+  // faults, and then a phase in which the nodes must make progress. This event occurs at the end of
+  // the first, and at each deadline in the second. `who` and `a` are 0.
   kPhase,
-  // A client that runs in the same process as a node begins its next read (see LocalReads). `who`
-  // is the host, `a` is 0.
+  // A client that runs in the same process as a node begins its next read (see LocalReads).
+  // Event::who is the number of the node's host. Event::a is not used, and is 0.
   kLocalRead,
 };
 
@@ -170,8 +171,8 @@ class EventQueue {
   uint64_t pushed_ = 0;
   bool remembers_ = false;
   uint64_t current_ = 0;
-  // For each event that was ever pushed, the number of the event that caused it. The index is
-  // Event::order - 1. Empty unless remember_origins() was called.
+  // Records which event caused which. For each event `e` that was ever pushed, origins_[e.order -
+  // 1] is the number of the event that caused `e`. Empty unless remember_origins() was called.
   std::vector<uint64_t> origins_;
   // Most events are due soon after they are pushed. They are kept in this small sorted array, which
   // is faster than a heap. The first `soon_count_` elements are in use, and the last of them is due

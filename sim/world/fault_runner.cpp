@@ -17,9 +17,10 @@ bool contains(const std::vector<Value>& values, Value value) {
   return std::find(values.begin(), values.end(), value) != values.end();
 }
 
-// Returns a text for the trace that says which nodes a role such as "the leader" stands for. For
-// example, " (n1 / n2, n3)" means that the fault acts on the links between n1 and the nodes n2 and
-// n3. Returns an empty string if the fault names all its nodes by id.
+// Returns a text for the trace that lists the nodes on which a fault acts. For example, a cut
+// between the leader and its followers may give " (n1 / n2, n3)", where the slash separates the two
+// sides. The text is needed only if the fault names a node by its role, such as "the leader".
+// Otherwise, the result is empty.
 std::string roles_text(const Fault& fault, const std::vector<uint32_t>& targets,
                        const std::vector<uint32_t>& peers) {
   std::string text;
@@ -42,8 +43,8 @@ DiskPoint disk_point(const Fault& fault) {
   return static_cast<DiskPoint>(fault.point() - CrashPoint_MIN);
 }
 
-// Returns true if the host's latest crash happened at the disk call that this CRASH_POINT fault was
-// waiting for, such as "before the third sync".
+// A CRASH_POINT fault crashes a host at a chosen point, such as "before the third sync". Returns
+// true if the host's latest crash happened at the point that `fault` has chosen.
 bool is_at_point(const Fault& fault, const Host& host) {
   if (disk_point(fault) != host.last_crash_point()) return false;
   return !fault.has_ordinal() ||
@@ -96,8 +97,8 @@ void FaultRunner::begin(size_t position) {
     }
   }
   for (const uint32_t number : ongoing.targets) set_disk_faults(*env_.hosts[number]);
-  // Most faults have an effect at once, so add them to the statistics now. A fault that waits for a
-  // certain disk call or message is added when that call or message comes.
+  // The statistics count the faults that have taken effect. Most faults do so at once, and are
+  // counted here. Others take effect only at a certain disk call or message, and are counted then.
   if (!traits_of(fault.kind()).waits_for_call) count_fired(position);
   if (fault.kind() == FLAP) {
     ongoing.flap_cut = true;
@@ -123,8 +124,8 @@ void FaultRunner::count_fired(size_t position) {
   ++fired_[static_cast<size_t>(kind)];
   for (size_t other = 0; other < ongoing_.size(); ++other) {
     const Fault& fault = env_.plan[other];
-    // True if the other fault is active now. A fault without a duration, such as a clock jump, is
-    // over as soon as it has happened.
+    // True if `fault` is active now. Faults without a duration, such as clock jumps, never count as
+    // active, because they are over at once.
     const bool acts = ongoing_[other].begun && !ongoing_[other].ended && has_end(fault) &&
                       (!traits_of(fault.kind()).waits_for_call || ongoing_[other].hit);
     if (acts && other != position) coincided_.insert(std::minmax(kind, fault.kind()));
@@ -132,7 +133,7 @@ void FaultRunner::count_fired(size_t position) {
 }
 
 // Handles one step of a fault that acts every Fault::period_ms, and schedules the next step. For
-// example, a fault of kind FLAP cuts its links, or restores them if they are cut.
+// example, a fault of kind FLAP cuts network links in one step, and restores them in the next.
 void FaultRunner::step(size_t position) {
   Ongoing& ongoing = ongoing_[position];
   if (stopped_ || ongoing.ended) return;
@@ -241,8 +242,8 @@ void FaultRunner::choose_links(size_t position) {
   }
 }
 
-// Applies the fault to its links if `change` is 1, and undoes it if `change` is -1. Depending on
-// its kind, the fault cuts the links, slows them down or resets them.
+// Begins a network fault if `change` is 1, and ends it if `change` is -1. Depending on its kind,
+// the fault cuts, slows down or resets the links that were chosen for it.
 void FaultRunner::apply_links(size_t position, int change) {
   const Fault& fault = env_.plan[position];
   const Ongoing& ongoing = ongoing_[position];
@@ -292,9 +293,8 @@ void FaultRunner::tell_struck_messages() {
   }
 }
 
-// Records that the fault affects its hosts in the current event. `tallysim explain` can then show
-// the fault as a cause of what happens on these hosts later. Called when the fault begins and when
-// it ends.
+// Records which hosts the fault affects, so that `tallysim explain` can show the fault as a cause
+// of what happens on these hosts later. Called when the fault begins and when it ends.
 void FaultRunner::touch_story(const Ongoing& ongoing) {
   if (env_.story == nullptr) return;
   for (const uint32_t number : ongoing.targets) env_.story->touch(number);
@@ -319,8 +319,8 @@ bool FaultRunner::strike(const Fault& fault, Host& host) {
     case CRASH:
     case CRASH_ALL:
     case KILL:
-      // A crash at time 0 finds no running node, so take_down() returns false. Return true all the
-      // same, because the crash delays the node's first start.
+      // At time 0, no node is running yet, so take_down() returns false. The crash still counts as
+      // having an effect, because it delays the node's first start.
       return take_down(fault, host) || env_.queue.now() == VirtualTime();
     case PAUSE: {
       const bool runs = host.state() != Host::State::kDown;
@@ -353,8 +353,8 @@ bool FaultRunner::strike(const Fault& fault, Host& host) {
   }
 }
 
-// Takes the host's node down. A KILL fault ends only the process, and all other faults cut the
-// host's power. Returns false if the host was already down.
+// Takes the host's node down. If `fault` is a KILL, only the process ends. Otherwise the host loses
+// power. Returns false if the host was already down.
 bool FaultRunner::take_down(const Fault& fault, Host& host) {
   if (host.state() == Host::State::kDown) return false;
   if (fault.kind() == KILL) {
@@ -388,10 +388,11 @@ void FaultRunner::tell_peers(const Host& gone, const std::vector<uint32_t>& peer
   }
 }
 
-// Damages the host's disk. Returns true if this damaged some data or took the host down.
+// Damages the host's disk. Some kinds of fault take the host down first. Returns true if data was
+// damaged or the host was taken down.
 //
-// A quorum of hosts must keep intact disks, so the function does nothing if too few would be left.
-// The parameter `faults.damage_majority` lifts this limit.
+// Does nothing if the hosts with intact disks would no longer be a quorum, unless the parameter
+// `faults.damage_majority` allows this.
 bool FaultRunner::damage(const Fault& fault, Host& host) {
   std::vector<NodeId> intact;
   for (const auto& other : env_.hosts) {
@@ -421,8 +422,8 @@ bool FaultRunner::transfer(const Host& to) {
   return true;
 }
 
-// Replaces the host's data directory with an empty one, and starts a new node there. If the group
-// could not go on without the old node, returns false and leaves the disk as it is.
+// Replaces the host's data directory with an empty one, and starts a new node there. If this would
+// leave too few intact disks for a quorum, returns false and leaves the disk as it is.
 bool FaultRunner::replace_disk(const Fault& fault, Host& host) {
   env_.cluster.before_new_disk(host);
   if (!damage(fault, host)) return false;
@@ -486,13 +487,13 @@ bool FaultRunner::acts_on(size_t position, uint32_t number) const {
   return ongoing.begun && !ongoing.ended && contains(ongoing.targets, number);
 }
 
-// Returns true if the host must stay down because of the fault at this position of the plan.
+// Returns true if the host `number` must stay down because of the fault env_.plan[position].
 bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   const Fault& fault = env_.plan[position];
-  // If a fault has stopped the node at a disk call (`hit`), the host stays down until the fault
-  // ends. There are two exceptions:
-  // - A fault that waits for the Nth disk call (`ordinal`) lets the node restart at once.
-  // - A MESSAGES fault also sets `hit`, but never stops a node.
+  // `hit` normally means that the fault has stopped the node at a disk call. The host then stays
+  // down until the fault ends. There are two exceptions:
+  // - A fault with an `ordinal`, such as "crash at the third sync", lets the node restart at once.
+  // - For a fault of the kind MESSAGES, `hit` means only that a message was affected.
   const bool ends_by_itself = fault.has_ordinal() || fault.kind() == MESSAGES;
   const bool down = takes_down(fault) || (ongoing_[position].hit && !ends_by_itself);
   return down && acts_on(position, number);
@@ -568,9 +569,9 @@ void FaultRunner::after_node_end(Host& host, Host::End end) {
     count_fired(position);
     if (fault.has_ordinal()) env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
-  // Restart a node that has stopped by itself, for example after a failed sync. It is not enough to
-  // restart the node when the fault ends, because a slow sync can fail even later. If an active
-  // fault still keeps the host down, this event does nothing.
+  // Schedule a restart of a node that has stopped by itself, for example after a failed sync. The
+  // fault that made the sync fail may already be over, so we cannot rely on the restart at the end
+  // of that fault. If another active fault keeps the host down, the scheduled restart does nothing.
   if (end == Host::End::kStopped) {
     env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }

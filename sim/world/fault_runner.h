@@ -44,7 +44,9 @@ class FaultRunner {
     // Records which event led to which other event, so that failures can be explained. Null if this
     // record is not needed.
     Story* story;
-    // Called each time that a fault has made a node run, so that the oracles can check the node.
+    // Some faults run a node's code, for example by restarting the node or asking it for a
+    // snapshot. This function is called afterwards, so that the simulator can check what the node
+    // has done.
     std::function<void(Host&)> after_step;
   };
   explicit FaultRunner(Env env);
@@ -52,9 +54,9 @@ class FaultRunner {
   // Schedules the faults that begin at a fixed time. All other faults begin when their condition
   // becomes true.
   void schedule();
-  // begin() starts the fault at this position of the plan, and end() ends it. If the fault acts
-  // repeatedly, step() is called for each repetition. The three functions handle the events kFault,
-  // kFaultStep and kFaultEnd.
+  // These functions handle the events kFault, kFaultStep and kFaultEnd. `position` is an index into
+  // the run's list of faults. begin() starts that fault, and end() ends it. If the fault acts
+  // repeatedly, step() is called for each repetition.
   void begin(size_t position);
   void step(size_t position);
   void end(size_t position);
@@ -75,9 +77,9 @@ class FaultRunner {
 
   // Starts a node on the host, if the host is down and no active fault prevents the start.
   void start_node(Host& host);
-  // Handles a node that has crashed at a disk call, or has stopped by itself. Records which faults
-  // caused this, and makes sure that the node will be restarted. Does nothing if `end` is kNone,
-  // which means that the node is still running.
+  // Handles a node that has stopped by itself, or that the simulator has crashed during a disk
+  // operation. Records which faults caused this, and makes sure that the node will be restarted.
+  // Does nothing if `end` is kNone, which means that the node is still running.
   void after_node_end(Host& host, Host::End end);
 
   // For each FaultKind, the number of faults of this kind that had an effect.
@@ -107,21 +109,21 @@ class FaultRunner {
     // For a fault that repeats its action every Fault::period_ms: how often it has acted so far.
     uint64_t step_count = 0;
     VirtualTime begun_at{};
-    // For a fault that waits for a certain disk call or message: true once that call or message has
-    // come and the fault has acted on it.
+    // Some faults wait for a certain disk call or message, for example to drop the message. True
+    // once such a fault has had its effect at least once.
     bool hit = false;
     // The kind of trace event that triggers the fault, or nullopt if the fault has another trigger.
     std::optional<NoteKind> note;
     // The fault begins when the trace event `note` has happened this many more times.
     uint64_t notes_left = 0;
     // The number of the host that triggered the fault, if there is one. For example, if the fault
-    // waits for an election, this is the new leader's host. A plan can refer to this host as
-    // SUBJECT.
+    // waits for an election, this is the new leader's host. A scenario can aim the fault at this
+    // host by naming SUBJECT as the target.
     std::optional<uint32_t> subject;
     // The hosts that the fault acts on. Set when the fault begins.
     std::vector<uint32_t> targets;
-    // For network faults: the hosts on the other side of the affected links. Set when the fault
-    // begins.
+    // A network fault affects the links between two sets of hosts: `targets` and these `peers`. Set
+    // when the fault begins.
     std::vector<uint32_t> peers;
     // True for each link that the fault acts on. The link from host A to host B has the index A *
     // (number of hosts) + B.
@@ -175,7 +177,8 @@ class FaultRunner {
   // The number of faults that are waiting for the cluster to reach a certain state, such as "node 2
   // leads". While it is above 0, their conditions are checked after each event of the run.
   size_t watched_count_ = 0;
-  // The faults whose conditions became true in the current event, as positions in the plan.
+  // The faults that were waiting for something to happen, such as an election, and that the current
+  // event has triggered. Each is an index into the list of planned faults.
   std::vector<size_t> due_;
   bool stopped_ = false;
   bool has_begun_ = false;

@@ -70,7 +70,8 @@ void FaultRunner::check_conditions() {
   }
 }
 
-// Schedules the faults whose conditions became true in this event, in the order of the plan.
+// Schedules the faults whose trigger conditions have just become true, in the order in which the
+// run's plan lists them.
 void FaultRunner::schedule_due() {
   std::sort(due_.begin(), due_.end());
   for (const size_t position : std::exchange(due_, {})) {
@@ -145,14 +146,15 @@ bool FaultRunner::holds(size_t position) {
   return false;
 }
 
-// Returns true if the host's log contains an entry at this index that no node has committed yet.
+// Returns true if the host has the entry `index` in its log, but no node has committed this entry
+// yet.
 bool FaultRunner::holds_uncommitted(const Host& host, LogIndex index) const {
   return host.has_node() && host.status().last_index >= index &&
          env_.oracles.committed_index() < index;
 }
 
-// Adds `count` hosts to `found`, to form one side of a network partition. The function takes the
-// host `first`, and then other voters in the order of their numbers.
+// Chooses `count` hosts for one side of a network partition, and adds them to `found`. One of them
+// is `first`. The others are the voters with the lowest numbers.
 void FaultRunner::add_side_of(const Host& first, size_t count, std::vector<uint32_t>& found) const {
   found.push_back(first.number());
   for (uint32_t number = 0; number < env_.hosts.size() && count > 1; ++number) {
@@ -172,7 +174,8 @@ bool FaultRunner::resolve(const Target& target, const Ongoing& ongoing,
     return true;
   }
   const Host* leads = leader_of(env_.hosts);
-  // If there is no leader, use the running node with the highest term in its place.
+  // A fault may target the leader while there is none. It then targets the running node with the
+  // highest term instead.
   const Host* acts_as_leader = leads == nullptr ? most_advanced_of(env_.hosts) : leads;
   std::vector<uint32_t> followers;
   for (const auto& host : env_.hosts) {

@@ -157,13 +157,13 @@ bool Host::wake_node() {
   return end_callback();
 }
 
-// Called after the node's code has returned. Destroys the node if it has stopped, or if it has
-// reached a disk call at which the host should crash. Returns true if the node still exists.
+// Called after the node's code has returned. Destroys the node if it has stopped by itself, or if
+// one of its disk calls has triggered a simulated crash. Returns true if the node still exists.
 bool Host::end_callback() {
   if (state_ == State::kDown) return false;
   if (crashing_ || !has_node()) {
-    // A crash at a disk call is a power loss, which may destroy unsynced writes. If the node has
-    // stopped by itself, only its process ends, and these writes are kept.
+    // If a disk call has triggered a crash, simulate a power loss, which may destroy unsynced
+    // writes. If the node has stopped by itself, only its process ends, and these writes are kept.
     end_ = crashing_ ? End::kCrashPoint : End::kStopped;
     if (crashing_) {
       crash();
@@ -176,8 +176,8 @@ bool Host::end_callback() {
 }
 
 Time Host::local(VirtualTime at) const {
-  // Scale the whole milliseconds and the remaining nanoseconds separately, because `ns *
-  // clock_rate_` could overflow 64 bits.
+  // Compute `ns * clock_rate_ / kMillion` without overflowing 64 bits: handle the whole
+  // milliseconds and the remaining nanoseconds separately.
   const int64_t ns = at.time_since_epoch().count();
   const int64_t passed = ns / kMillion * clock_rate_ + ns % kMillion * clock_rate_ / kMillion;
   return Time(Duration(passed)) + clock_offset_;
@@ -196,13 +196,14 @@ void Host::set_deadline(Time deadline) {
   rearm();
 }
 
-// Makes sure that a timer event is scheduled at or before the node's deadline. If an earlier event
-// exists, it is kept, and on_timer() calls this function again when it fires. Nodes postpone their
-// deadlines so often that a new event for each change would fill the queue.
+// Makes sure that a timer event is scheduled at or before the node's deadline.
+//
+// Nodes postpone their deadlines so often that a new event for each change would fill the queue. So
+// an event that is too early is kept. When it fires, on_timer() calls this function again.
 void Host::rearm() {
   if (deadline_ == kNever) return;
-  // Return early if the timer will already fire before the deadline. This is only an optimisation:
-  // it avoids the slow division in first_at_or_after().
+  // If the timer will already fire before the deadline, no new event is needed. The lines below
+  // would find this too, but this quick test avoids the slow division in first_at_or_after().
   if (timer_at_ != VirtualTime::max() && local(timer_at_) < deadline_) return;
   const VirtualTime at = std::max(first_at_or_after(deadline_), env_.queue.now());
   if (at >= timer_at_) return;

@@ -54,8 +54,8 @@ class Host : public tally::Clock, private SimDiskHost {
     kUp,
     // The node exists, but does not run. Its events are stored until resume().
     kPaused,
-    // The host is left out of the final test of whether the cluster recovers (the liveness phase).
-    // It receives no more events in this run.
+    // The host is stopped for the rest of the run, because it is left out of the final test of
+    // whether the cluster recovers.
     kFrozen,
   };
 
@@ -106,47 +106,48 @@ class Host : public tally::Clock, private SimDiskHost {
   }
   // Damages stored data in the way that `fault` describes. Returns a description of the damage for
   // the trace, or an empty string if there was no data to damage.
-  // REQUIRES: traits_of(fault.kind()).damages
+  // REQUIRES: this kind of fault damages data, that is, traits_of(fault.kind()).damages is true.
   virtual std::string damage(const Fault& fault);
   // Stores a copy of the disk's current content. The simulated fault OLD_COPY later replaces the
   // content of the disk with this copy, as if somebody had restored an old backup.
   void copy_disk() { copy_ = disk_.copy(); }
-  // Returns true if the disk was damaged and the node has not recovered yet. The node has recovered
-  // when all of the following are true:
-  // - It has restarted since the damage, and is not under repair.
-  // - If a write was lost, its log is as long as before.
-  // - If the whole data directory was lost, the new node has become a voter.
+  // Returns true if the disk was damaged and the node has not recovered yet. To recover, the node
+  // must restart and finish any repair of its log. Two kinds of damage need more:
+  // - After a lost write, the log must grow back to its old length.
+  // - After the loss of the whole data directory, the host runs a new node, which must become a
+  //   voter.
   bool is_damaged() const { return damage_shows_at_ != 0; }
-  // Returns true if the fault NEW_DISK has replaced this host's data directory, and the new node
-  // has no vote yet. Such a node does not count towards a quorum.
+  // Returns true if the fault NEW_DISK has replaced this host's data directory, and the group has
+  // not yet made the new node a voter. Such a node does not count towards a quorum.
   virtual bool is_replaced() const { return false; }
-  // Finds this host's node in `members`. Returns null if it is not listed. After the host's disk
-  // has been replaced, it runs a new node with the same id. A member that describes the old node is
-  // then not a match.
+  // Returns the entry for this host's node in `members`, or null if there is none. A node that
+  // starts with a replacement disk counts as a new node, although it has the same id. So an entry
+  // from before the replacement does not match.
   virtual const Member* find_in(const Members& members) const { return members.find(id()); }
   // Returns true if a node runs here and is not under repair. Only such nodes can form a quorum.
   bool has_whole_node() const { return has_node() && !status().is_repairing; }
   // Says at which disk calls this host should crash. The arrays are indexed by DiskPoint: before a
   // write, after a write, before a sync, and after a sync.
   struct CrashPoints {
-    // For each of the four moments in DiskPoint, such as "before a sync": true if the host must
-    // crash the next time that this moment comes.
+    // Says whether the host must crash before its next write, after its next write, before its next
+    // sync, or after its next sync. The index is a DiskPoint.
     std::array<bool, 4> next{};
-    // Crashes that are planned in advance. For example, if the set for kBeforeSync is {3}, the host
-    // crashes just before its third sync in the run. There is one set for each DiskPoint.
+    // Crashes that are planned in advance, as one set of numbers for each DiskPoint. For example,
+    // if the set for kBeforeSync is {3}, the host crashes just before its third sync in the run.
     std::array<std::set<uint64_t>, 4> ordinals;
   };
   void set_crash_points(CrashPoints&& points) { crash_points_ = std::move(points); }
-  // Returns how often this host has reached `point` in the whole run, across restarts. For
-  // kBeforeSync, for example, this is the number of syncs that were begun.
+  // Returns how often this host has reached a certain stage of a disk call. For example,
+  // point_count(kBeforeSync) is the number of syncs that it has begun. The count covers the whole
+  // run, across restarts.
   uint64_t point_count(DiskPoint point) const { return point_counts_[static_cast<size_t>(point)]; }
   // Returns where this host's most recent crash at a disk call happened: before or after a write,
   // or before or after a sync.
   // REQUIRES: the host has crashed at a disk call.
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
-  // Each of the following functions passes an event to the node. It returns true if the node has
-  // run and has not stopped or crashed. last_notes() then says what the node has done.
+  // Each of the following functions passes an event to the node. It returns true if the node ran
+  // during the call and is still up afterwards. last_notes() then says what the node did.
 
   bool on_deliver(Packet&& packet);
   bool on_timer(uint64_t generation);
@@ -169,8 +170,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // out of date and must be ignored.
   bool timer_is_current(uint64_t generation) const { return generation == timer_generation_; }
 
-  // From now on, uses another seed for the delays of the disk, for the effects of crashes on it,
-  // and for the election timeouts of the node.
+  // Replaces the host's random seed. The seed determines the delays of the disk, what a crash does
+  // to the disk, and the node's election timeouts.
   virtual void set_seed(uint64_t seed) { seed_ = seed; }
 
   // The host's number, from 0.
@@ -188,8 +189,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // - kCrashPoint: the node reached a disk call at which the simulator crashes the host.
   // - kStopped: the node stopped by itself, for example because a sync failed.
   enum class End : uint8_t { kNone, kCrashPoint, kStopped };
-  // Returns whether the node crashed or stopped when it last ran. Each crash or stop is reported
-  // only once: the next call returns kNone.
+  // Returns how the node has ended: by a crash, or by stopping itself. Returns kNone if neither has
+  // happened. Each end is reported only once, so the next call returns kNone.
   End take_end() { return std::exchange(end_, End::kNone); }
   // The reason why the node refused to start. Empty if the last start succeeded.
   const std::string& refusal() const { return refusal_; }
@@ -213,11 +214,12 @@ class Host : public tally::Clock, private SimDiskHost {
   virtual std::string followers_text() const { return {}; }
   // Lists the open client sessions of the node. Returns an empty string if there are none.
   virtual std::string sessions_text() const { return {}; }
-  // Returns the notes (trace events) that the node reported when it last ran.
+  // Returns the events that the node reported for the trace, such as "became leader", the last time
+  // that it was woken.
   virtual const std::vector<Note>& last_notes() const = 0;
-  // Describes, for the trace, what the node did when it last ran. The trace line has the form
-  // "causes -> description", where `causes` says why the node ran. The description need not repeat
-  // what is already in `causes`.
+  // Returns a description of what the node did when it last ran. The caller prints it in the trace
+  // as "causes -> description". `causes` says why the node ran, and is passed in so that the
+  // description need not repeat it.
   virtual std::string step_text(const std::string& causes) const = 0;
 
   // Returns the current time on this host's own clock, which may be wrong.
@@ -233,7 +235,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // function stores the reason in `refusal_`.
   virtual void create_node() = 0;
   virtual void destroy_node() = 0;
-  // Gives a message to the node. The node need not handle the message before run_node() is called.
+  // Gives a message to the node. The node may just queue the message, and handle it in the next
+  // run_node().
   virtual void receive(Packet&& packet) = 0;
   // Lets the node handle its input and its timer.
   virtual void run_node() = 0;
@@ -248,12 +251,13 @@ class Host : public tally::Clock, private SimDiskHost {
   const HostEnv env_;
   SimDisk disk_;
   std::string refusal_;
-  // A node notices damage to its disk only at its next start. This is the value that start_count()
-  // has at that start. Before it, the node may look healthy although it has not recovered. 0 if the
-  // disk is undamaged, or if the node has recovered.
+  // The number of the start (see start_count()) at which the node can first notice that its disk
+  // was damaged. This is the first start after the damage. Until then, the node may look healthy. 0
+  // if the disk is undamaged, or if the node has recovered from the damage.
   uint64_t damage_shows_at_ = 0;
-  // An old copy of the disk, which copy_disk() has made and the fault OLD_COPY will restore. The
-  // copy is discarded if the fault NEW_DISK replaces the data directory.
+  // An old copy of the disk, made by copy_disk(). A fault of kind OLD_COPY later puts it back. A
+  // fault of kind NEW_DISK discards it, because the host then runs a new node, to which the copy
+  // does not belong.
   std::optional<SimDisk::Files> copy_;
 
  private:
@@ -289,8 +293,8 @@ class Host : public tally::Clock, private SimDiskHost {
   Time deadline_ = kNever;
   // The virtual time of the scheduled timer event, or VirtualTime::max() if none is scheduled.
   VirtualTime timer_at_ = VirtualTime::max();
-  // The number of the newest timer event. If the timer must expire earlier than planned, a new
-  // event is scheduled, and the older ones are ignored when they arrive.
+  // The number of the newest timer event. Timer events with an older number are ignored. They
+  // remain in the event queue when the timer is moved to an earlier time.
   uint64_t timer_generation_ = 0;
   // True if a wake-up of the node (an event of kind kWake) is already scheduled. New input then
   // needs no further wake-up, because the node handles all waiting input at once.
@@ -305,8 +309,9 @@ class Host : public tally::Clock, private SimDiskHost {
   CrashPoints crash_points_;
   std::array<uint64_t, 4> point_counts_{};
   std::optional<DiskPoint> last_crash_point_;
-  // True if the host has crashed at a disk call, but the node's code that made this call is still
-  // running. The node can be destroyed only when this code has returned.
+  // True while a simulated crash is not complete yet. If the host crashes during a disk call, the
+  // node's function that made the call is still on the stack. The node can be destroyed only after
+  // this function has returned.
   bool crashing_ = false;
   End end_ = End::kNone;
 };

@@ -12,8 +12,8 @@ namespace {
 // election timeout. After this time, the run fails.
 constexpr int64_t kProgressTimeouts = 20;
 // How long the leader must stay in office at the end of a run, in multiples of the longest election
-// timeout. By then, all faults are over and the running nodes have the same log and state, so there
-// is no reason for an election.
+// timeout. There is no reason for an election during this time: all faults are over, and the
+// running nodes have the same log and state.
 constexpr int64_t kStayTimeouts = 3;
 // When all healed nodes have the same log and the same state, the voter with the highest priority
 // must become the leader within this time. The unit is the longest possible election timeout, which
@@ -85,13 +85,14 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  // Check whether the undamaged nodes can elect a leader. are_quorum() alone is too strict, because
-  // it also uses outdated lists of members, such as the list of a removed node. So ask are_able()
-  // as well.
+  // Check whether the undamaged nodes can elect a leader. are_quorum() demands that they are a
+  // quorum in every node's list of members. That is too strict if a list is outdated, as on a
+  // removed node. So it is also enough if are_able() finds one candidate that could get enough
+  // votes.
   if (env_.oracles.are_quorum(whole) || are_able()) {
-    // Leave out the nodes that are down or cannot be repaired, because they cannot make progress.
-    // To be repaired, a node that has forgotten its vote needs an answer from every other node. So
-    // all others must be running and undamaged.
+    // healed_ lists the nodes that must make progress, so remove those that are down or cannot be
+    // repaired. A node that has forgotten its vote can be repaired only if every other node is
+    // running and undamaged, because it needs an answer from each of them.
     const bool all = healed_.size() == env_.hosts.size() && whole.size() + 1 == env_.hosts.size();
     std::erase_if(healed_, [&](uint32_t number) {
       const Host& host = *env_.hosts[number];
@@ -127,9 +128,9 @@ void LivenessPhase::set_goal(Goal goal) {
   wait_for_work();
 }
 
-// Schedules a check at `deadline_`, and records how far the nodes have come so far. From now on,
-// only work on log entries that already exist counts as progress. Otherwise, the retries of a
-// client would look like progress.
+// Records how much work the nodes have done, and schedules a check for further progress at
+// `deadline_`. Only work on log entries that exist now will count as progress. Each retry of a
+// client adds a new entry, so even a stuck cluster would otherwise seem to make progress.
 void LivenessPhase::wait_for_work() {
   env_.queue.push(deadline_, EventKind::kPhase, 0);
   work_end_ = LogIndex(0);
@@ -161,7 +162,8 @@ void LivenessPhase::next_goal() {
   }
 }
 
-// Makes a client send one increment to the healed nodes, to check that they can commit it.
+// Makes a client send one increment to the nodes that the simulator has restarted or reconnected
+// after the faults. This checks that they can commit again.
 void LivenessPhase::ask_for_increment() {
   std::vector<NodeId> nodes;
   for (const uint32_t number : healed_) nodes.push_back(env_.hosts[number]->id());
@@ -180,10 +182,10 @@ void LivenessPhase::see_note(const Host& host, const Note& note) {
   piece = std::max(piece, note.a);
 }
 
-// Returns a number that grows while the nodes of this phase make progress. It counts the log
-// entries that they have stored, committed and applied, and the snapshot pieces that they have
-// received. Entries after work_end_ are left out, so that a client's useless retries do not look
-// like progress.
+// Returns a number that grows while the nodes that must recover (healed_) make progress. It counts
+// the log entries that they have stored, committed and applied, and the snapshot pieces that they
+// have received. Newly appended entries, which are those after the index work_end_, do not count.
+// Otherwise a client's useless retries would look like progress, because each retry adds an entry.
 uint64_t LivenessPhase::work_done() const {
   uint64_t done = 0;
   for (const uint32_t number : healed_) {
@@ -207,9 +209,9 @@ void LivenessPhase::after_event() {
   deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
 }
 
-// Returns the host of the leader with the highest term, or null if no node leads. Hosts that are
-// left out of this phase are ignored, because their nodes no longer run and may wrongly believe
-// that they still lead.
+// Returns the host of the leader with the highest term, or null if no node leads. Only the hosts in
+// healed_ count. The simulator has frozen the others, so their status may be out of date and still
+// say "leader".
 const Host* LivenessPhase::leader() const {
   const Host* found = nullptr;
   for (const uint32_t number : healed_) {
@@ -255,11 +257,11 @@ bool LivenessPhase::are_equal() const {
   });
 }
 
-// Returns true if Raft could elect a leader among the nodes of this phase. If it could not, a lack
-// of progress is not a violation.
+// Returns true if Raft could elect a leader among the nodes that the simulator has reconnected and
+// restarted. If it could not, a lack of progress is not a violation.
 //
 // Some candidate must be able to get the votes of a quorum. A node can vote for a candidate if:
-// - the node is undamaged,
+// - the node is running, and is not repairing a damaged log,
 // - the two can reach each other, and
 // - the candidate's log is at least as up to date as the node's.
 bool LivenessPhase::are_able() const {
@@ -284,10 +286,10 @@ bool LivenessPhase::are_able() const {
   return false;
 }
 
-// Returns true if the leader is working through a backlog of requests: it has committed some new
-// entries (after work_end_), and more are waiting. A backlog builds up when clients keep repeating
-// their requests. It delays the simulator's test increment, although nothing is wrong with the
-// nodes.
+// Returns true if the leader is working through a backlog of requests: it has committed new
+// entries, beyond the index work_end_, and more are waiting. A backlog builds up when clients keep
+// repeating their requests. The increment that the simulator sends to test the cluster is then
+// delayed, although nothing is wrong with the nodes.
 bool LivenessPhase::has_backlog() const {
   const Host* leads = leader();
   if (leads == nullptr) return false;
@@ -314,9 +316,9 @@ void LivenessPhase::on_deadline() {
   const bool has_stayed =
       leads != nullptr && leads->id() == leader_ && leads->status().term == leader_term_;
   if (has_better_voter()) {
-    // A voter with a higher priority should take over, so the leader is allowed to change. Keep
-    // waiting until the time limit for this handover. If it has already happened, wait until all
-    // nodes agree again (kEqual).
+    // A voter with a higher priority should take over, so the leader is allowed to change. While
+    // there is still time for this handover, keep waiting. If the leader has already changed, first
+    // wait until the nodes have the same state again (kEqual).
     if (env_.queue.now() < *equal_since_ + timeout_max() * kPriorityTimeouts) {
       return set_goal(has_stayed ? Goal::kStay : Goal::kEqual);
     }
@@ -339,8 +341,8 @@ void LivenessPhase::on_deadline() {
                                                  leads->status().term.value())));
 }
 
-// Returns true if a running, undamaged voter has a higher priority than the leader
-// (leader_priority_). The leader should then hand leadership over.
+// Returns true if the leader should hand leadership over, because a voter has a higher leadership
+// priority than the leader's (leader_priority_). Only running voters with an undamaged log count.
 bool LivenessPhase::has_better_voter() const {
   // A node that was removed from the group may still have an old list of members. So use the list
   // of the node that has applied most of the log.

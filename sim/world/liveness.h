@@ -38,7 +38,7 @@ namespace tally::sim {
 
 class LivenessPhase {
  public:
-  // The parts of the simulated world that this phase uses. They must outlive the LivenessPhase.
+  // The parts of the simulated world that a LivenessPhase uses. They must all outlive it.
   struct Env {
     const Params& params;
     EventQueue& queue;
@@ -52,29 +52,34 @@ class LivenessPhase {
   };
   explicit LivenessPhase(const Env& env);
 
-  // Begins the liveness phase. The nodes whose ids are in `healed` are restarted or resumed if
-  // necessary, and must then make progress.
+  // Begins the last phase of a run, which checks that the cluster works again once the faults are
+  // over. The nodes whose ids are in `healed` are restarted or resumed if necessary, and must then
+  // make progress.
   // REQUIRES: FaultRunner::stop() and SimNetwork::heal() were called.
   void begin(const std::vector<int64_t>& healed);
-  // Call this for each trace event that a node reports during this phase. The phase uses these
-  // events to notice progress in sending a snapshot, and handovers of leadership.
+  // Call this for each trace event that a node reports during the liveness phase, the final test of
+  // whether the cluster recovers. These events show when a node has received a piece of a snapshot,
+  // or was asked to take over as leader.
   void see_note(const Host& host, const Note& note);
-  // Call this after each event of the phase, to check whether the nodes have reached the current
-  // goal or have at least made progress.
+  // Checks whether the nodes have made progress or reached their current goal, such as all
+  // following one leader. Call this after each event in the last phase of the run, when the faults
+  // are over.
   void after_event();
-  // Handles an event of kind kPhase, which is scheduled for the deadline of the current goal.
-  // Decides whether the nodes have met the goal.
+  // Decides whether the nodes have met their current goal in time, such as committing an increment.
+  // Call this when the deadline for that goal arrives, as an event of kind kPhase.
   void on_deadline();
 
-  // Returns true when this phase is over: either the nodes have reached all goals, or they cannot
-  // reach them because no leader can be elected (see is_excused()).
+  // Returns true when the test of progress at the end of the run is over. Either the nodes have
+  // reached all goals, such as committing an increment, or they cannot reach them because no leader
+  // can be elected (see is_excused()).
   bool is_over() const { return goal_ == Goal::kNone; }
-  // Returns true if the nodes made no progress, but Raft could not have elected a leader among them
-  // anyway. In this case, the lack of progress is not a violation.
+  // Returns true if the nodes made no progress, but are not to blame for it: no leader could have
+  // been elected, for example because too many nodes were damaged. The run does not fail in this
+  // case.
   bool is_excused() const { return excused_; }
-  // Among the hosts of this phase, returns the one whose node has applied the most log entries. The
-  // clients' answers are checked against this node's final state, because the other nodes may lag
-  // behind.
+  // Among the hosts that the simulator has repaired at the end of the run, returns the one whose
+  // node has applied the most log entries. The clients' answers are checked against this node's
+  // final state, because the other nodes may lag behind.
   const Host& most_applied() const;
 
  private:
@@ -99,37 +104,42 @@ class LivenessPhase {
   const Env env_;
   Goal goal_ = Goal::kNone;
   bool excused_ = false;
-  // True if the deadline was already extended because the leader had a backlog of requests (see
-  // has_backlog()). This is allowed only once.
+  // True if the nodes were already given extra time to make progress, because the leader had a
+  // backlog of requests (see has_backlog()). This is allowed only once.
   bool has_waited_for_backlog_ = false;
-  // True if a handover of leadership happened at the very beginning of this phase. One change of
-  // leader is then allowed, because a fault that has just ended may have caused the handover.
+  // True if a handover of leadership happened just after all faults had ended. A change of leader
+  // without faults is normally a violation. But one of the last faults may have caused this
+  // handover, so one change is allowed.
   bool is_old_transfer_ = false;
   VirtualTime begun_at_{};
-  // The hosts that take part in this phase, as sorted host numbers (counted from 0). The simulator
-  // has reconnected and restarted them, and their nodes must make progress.
+  // The hosts whose nodes must make progress now that the faults are over. The simulator has
+  // reconnected and restarted them. The list holds their host numbers (counted from 0), in
+  // ascending order.
   std::vector<uint32_t> healed_;
-  // The nodes must make progress by this time. Whenever they do, the deadline is moved later. For
-  // Goal::kStay, it is instead the time until which the leader must stay in office.
+  // The nodes must make progress by this time. Whenever they do, the deadline is moved later.
+  // During the check that the leader stays in office (Goal::kStay), this is instead the time at
+  // which that check ends.
   VirtualTime deadline_{};
-  // The highest log index that any node of this phase had when the current goal was set. Only work
-  // on entries up to this index counts as progress. Each retry of a client adds an entry, so even a
-  // stuck cluster would otherwise seem to make progress.
+  // Only work on log entries up to this index counts as progress. It is the highest index that any
+  // node in healed_ had when the simulator began its current wait for them. Later entries do not
+  // count, because each retry of a client adds one. Even a stuck cluster would otherwise seem to
+  // make progress.
   LogIndex work_end_;
-  // The highest result of work_done() so far. If work_done() returns a higher number, the nodes
-  // have made progress.
+  // Used to notice progress. work_done() adds up how far the nodes have got in storing, committing
+  // and applying entries, and in receiving snapshots. This is the highest sum so far.
   uint64_t work_done_ = 0;
-  // A snapshot is sent in numbered pieces, and receiving a new piece counts as progress. For each
-  // host, this is the highest piece number that its node has received.
+  // For each host: the number of the furthest snapshot piece that its node has received. A snapshot
+  // is sent piece by piece, and each new piece counts as progress.
   std::vector<uint64_t> pieces_;
-  // The leader that must now stay in office, with its term and its priority. At the deadline, the
-  // same node must still lead in the same term.
+  // The current leader, with its term and its priority. All faults are over, so the simulator
+  // expects the same node to still lead in the same term at deadline_, unless a voter has a higher
+  // priority.
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // When the nodes of this phase first had the same log and the same state, or nullopt if they
-  // never had. From then on, the voter with the highest priority has a limited time to become the
-  // leader.
+  // The time at which all nodes in `healed_` first had the same log and the same state, or nullopt
+  // if this has not happened yet. From then on, the voter with the highest leadership priority has
+  // a limited time to become the leader.
   std::optional<VirtualTime> equal_since_;
 };
 

@@ -13,8 +13,8 @@ namespace {
 
 // Returns what a successful answer contains.
 std::string value_in(const ClientResponse& response, const Workload& workload) {
-  // `reply` is empty if the client has asked for a new session or for a read index. The answer to
-  // these two requests is a log index.
+  // Two requests are answered with just a log index, and an empty `reply`: opening a session, and
+  // asking how far the log must be applied before a read.
   if (response.reply.empty()) return fmt::format("{}", response.index.value());
   return workload.reply_text(response.reply);
 }
@@ -218,8 +218,8 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   if (const auto* request = std::get_if<ClientRequest>(&packet.message)) {
     const std::string text = request_text(*request, workload_);
     requests_[{packet.from.value(), request->request_id}] = text;
-    // If the sender is a node, it is only forwarding a client's request. Write no line here,
-    // because step() already reports the forwarding.
+    // If the sender is a node, it is only forwarding a client's request. step() already writes a
+    // trace line about this, so do not write a second one.
     if (!is_client(packet.from)) return;
     // The lowest bits of a request id count the client's attempts, beginning with 1. A higher
     // number means that this request is a retry.
@@ -237,8 +237,8 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
   // Record whether the node has answered a read from its own state, so that the trace can say so.
-  // If the node has only passed on the leader's answer, `causes` already lists that answer, with
-  // the words "to <request>".
+  // The node may instead have passed on the leader's answer. We recognise that case by the words
+  // "to <request>" in `causes`, which lists the messages that the node has received.
   node.read |=
       request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
 }

@@ -38,27 +38,28 @@ class Narrator {
   // `workload` must outlive the narrator.
   Narrator(TraceReader reader, Story* story, const Workload& workload)
       : reader_(std::move(reader)), story_(story), workload_(workload) {}
-  // Returns true if the trace is needed, because there is a TraceReader or a Story to receive it.
-  // If it returns false, callers can skip building the text.
+  // Returns true if anybody reads or records the trace of this run. If nobody does, callers can
+  // skip building the text for the trace.
   bool on() const {
     return __builtin_expect(reader_ != nullptr || story_ != nullptr, false);  // sweeps have neither
   }
 
   // The functions cause_message(), cause() and cause_wake() record why a host's node is about to
-  // run. If the node handles several inputs together, all their causes are listed.
-  // REQUIRES: on()
+  // run. If the node handles several inputs together, its line in the trace lists all their causes.
+  // REQUIRES: tracing is enabled, that is, on() returns true.
 
-  // Call this when the node has received a message. `late_by` is normally 0. For an unusually late
-  // message, it is the time that the message has spent in the network.
+  // Records for the trace that the node is about to run because it has received a message.
+  // `late_by` is normally 0. For an unusually late message, it is the time that the message has
+  // spent in the network.
   void cause_message(const Host& host, const Packet& packet, Duration late_by);
-  // Records for the trace why the node is about to run. `text` describes the reason. If the reason
-  // is a message, call cause_message() instead.
+  // Tells the trace why the node's code is about to run. `text` describes the reason. If the node
+  // has received a message, call cause_message() instead.
   void cause(const Host& host, std::string text);
-  // Call this when the node wakes up to handle its input. If the trace has no other reason why the
-  // node runs, such as a message, it will say "wakes up".
+  // Call this when the node wakes up to handle its input. Records "wakes up" as the reason why the
+  // node runs, unless a reason such as a message was already recorded.
   void cause_wake(const Host& host);
-  // Discards the recorded reasons why the host's node was about to run. Call this if the node went
-  // down before it could run.
+  // Discards the events that were recorded for the node's next trace line, such as "a disk call
+  // completed". Call this if the node went down before it could handle them.
   void forget_causes(const Host& host);
   // Call this when the node has run. Writes the line "causes -> effects", which says why the node
   // ran and what it did. If the node did nothing worth reporting, the line is written only if
@@ -67,67 +68,71 @@ class Narrator {
   // Writes the trace line for a failed CHECK, whose message is `why`. Call this instead of step(),
   // because the failure keeps the node from finishing its step.
   void step_fails(VirtualTime at, const std::string& why);
-  // Call this at the end of each event, when no node's code is running any more. If a CHECK fails
-  // later, the trace then does not blame the node that ran last.
+  // Records that no node's code is running any more. Call this at the end of each event. Otherwise,
+  // if a CHECK failed later, the trace would wrongly blame the node that ran last.
   void end_event() { acting_ = kNobody; }
 
   // Call this when a node or client has sent a message. Only two kinds of messages appear in the
   // trace:
   // - A request from a client gets its own line.
-  // - A successful answer from a node is added to the next line about that node.
+  // - A successful answer from a node gets no line of its own. It is mentioned in the line that
+  //   says what the node has just done.
   void sent(VirtualTime at, const Packet& packet);
-  // Call this for every message that has arrived or was lost. The message is recorded in the Story,
-  // but gets no line in the trace.
+  // Call this for every message that has arrived or was lost. The message is added to the Story,
+  // the run's record for reports, but gets no line in the trace.
   void message_ends(VirtualTime at, const Packet& packet, MessageType type, VirtualTime sent_at,
                     MessageFate fate);
-  // Call this when a message was lost at the moment of sending. `by_chance` is false if its link is
-  // cut, and true for other causes, such as a random loss.
+  // Call this when a message was lost at the moment of sending. Pass false for `by_chance` if a
+  // fault has cut the link from sender to receiver. Pass true for any other cause, such as a random
+  // loss.
   void lost(VirtualTime at, const Packet& packet, bool by_chance);
   // Call this when a message was lost on its way, because its link was cut or reset after the
   // message had been sent.
   void lost_under_way(VirtualTime at, const Packet& packet);
-  // Call this when a message has arrived but is discarded, because one of the two nodes does not
-  // accept the other as a member (see Cluster::admit()).
+  // Call this when a message has arrived but is discarded, because its sender or its receiver does
+  // not accept the other as a member (see Cluster::admit()).
   void ignored(VirtualTime at, const Packet& packet);
-  // Call this when a client has received an answer. `late_by` is normally 0. For an unusually late
-  // answer, it is the time that the answer has spent in the network.
+  // Writes to the trace that a client has received an answer. `late_by` is normally 0. For an
+  // unusually late answer, it is the time that the answer has spent in the network.
   void client_receives(VirtualTime at, const Packet& packet, Duration late_by);
 
   // Writes one line to the trace.
   // - `who` is the subject of the line, such as "fault", "phase" or "client 0".
   // - `noise` is true if the line reports a message that was lost at random. `tallysim explain`
   //   treats such a loss like a fault.
-  // - `notes` lists the kinds of the node's trace events that the line reports, if any.
+  // - `notes` is for a line about a node. It lists the kinds of events that the node has reported,
+  //   such as winning an election.
   void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
             std::vector<NoteKind> notes = {});
 
  private:
   static constexpr size_t kNobody = ~size_t{0};
-  // The parts of the next trace line about one node. They are collected until the node has run.
-  // step() then writes the line and clears them.
+  // The parts of the next trace line about one node. They are collected while the node receives and
+  // handles its input. Afterwards, step() writes the line and clears them.
   struct Pending {
     std::string causes;
-    // The part of the trace line that lists the answers that the node has sent, and those of its
-    // messages that were lost.
+    // The part of the trace line that lists two things: the answers that the node has sent, and any
+    // messages from the node that were lost.
     std::string effects;
     // True if the network has dropped one of the node's messages at random. A message that is lost
     // because its link is cut does not set this flag.
     bool noise = false;
-    // True if the node has answered a read from its own state. False if it has only passed on the
-    // leader's answer.
+    // True if the node has just answered a client's read from its own data, so that the trace
+    // should say so. Passing on the leader's answer does not count.
     bool read = false;
   };
 
   Pending& pending(size_t number);
   std::string text_of(const Packet& packet) const;
-  // Returns the text of the request to which a node has sent `answer`, or an empty string if the
-  // request is unknown.
+  // Finds the request that `answer` replies to, and returns its description for the trace. Returns
+  // an empty string if the request is unknown.
   std::string request_of(const Packet& answer) const;
 
   TraceReader reader_;
   Story* story_;
   const Workload& workload_;
-  // For each host: what has been collected for the next trace line about its node.
+  // For each host: the parts of the next trace line about its node, such as the messages that the
+  // node has received. They are collected here until the line is written.
   std::vector<Pending> pending_;
   // The number of the host whose node is running now, or kNobody. If a CHECK fails, the trace names
   // this node.

@@ -16,7 +16,7 @@
 
 namespace tally::sim {
 
-// A request of a client that is involved in a violation.
+// A client request that played a part when a run broke one of the rules that the simulator checks.
 struct InvolvedRequest {
   uint32_t client = 0;
   // When the client first sent the request, and when it got the answer, in nanoseconds of virtual
@@ -33,8 +33,9 @@ struct Violation {
   // The name of the oracle that found the violation. An oracle is a part of the simulator that
   // checks certain rules.
   std::string oracle;
-  // The rule that was broken, as a fixed text without names or numbers. Two runs with the same
-  // oracle and clause are considered to fail in the same way.
+  // The rule that was broken, as a fixed text without names or numbers, such as "the healed nodes
+  // elect nobody". Two runs count as the same failure if both this field and the field `oracle` are
+  // equal.
   std::string clause;
   // A description of the violation, with names and numbers.
   std::string message;
@@ -42,21 +43,21 @@ struct Violation {
   uint64_t event = 0;
   // The client operations that are involved in the violation, as positions in the history.
   std::vector<size_t> operations = {};
-  // The client requests that are involved in the violation. Runs that use the counter state machine
-  // fill in `operations` instead, because they have a history to refer to.
+  // The client requests that are involved in the violation. Runs with the counter state machine use
+  // `operations` instead, which points into their recorded list of client operations.
   std::vector<InvolvedRequest> requests = {};
   // The index of the log entry that the violation is about, or 0 if it is not about a single entry.
   LogIndex entry = {};
 };
 
-// How many membership changes of a run ended in each way.
+// Counts the membership changes of a run by their outcome: committed, rolled back or abandoned.
 struct MemberChanges {
   uint64_t committed = 0;
-  // The number of changes that reached the log of at least one node, but were then overwritten by a
-  // new leader.
+  // The number of membership changes that reached the log of at least one node, but were then
+  // overwritten by a new leader.
   uint64_t rolled_back = 0;
-  // The number of changes that were neither committed nor rolled back, for example because the
-  // leader crashed before any other node had received the change.
+  // The number of membership changes that were neither committed nor overwritten by a new leader.
+  // For example, the leader crashed before any other node had received the change.
   uint64_t abandoned = 0;
 };
 
@@ -66,16 +67,16 @@ class Oracles {
 
   // The first violation of the run, or nullopt if there is none.
   const std::optional<Violation>& violation() const { return violation_; }
-  // Reports a violation. Only the first one of a run is stored. Other parts of the simulator, such
-  // as the checker of client histories, use this function too.
+  // Reports that a rule was broken. Only the first report of a run is stored. Code outside this
+  // class, such as the checker of the clients' answers, may call this function too.
   //
-  // The attribute `cold` makes the checks faster: the compiler moves the code that reports
-  // violations out of their way.
+  // The attribute `cold` tells the compiler that calls are rare, so that it optimises the callers
+  // for the case in which no rule is broken.
   [[gnu::cold]] void violate(std::string_view oracle, std::string_view clause, std::string message,
                              std::vector<size_t> operations = {},
                              std::vector<InvolvedRequest> requests = {}, LogIndex entry = {});
-  // Call this at the beginning of each event. If a violation is found during the event, it is
-  // stored with this number.
+  // Call this at the beginning of each simulated event. It remembers the event's `number`, so that
+  // a violation can say in which event it was found.
   void begin_event(uint64_t number, VirtualTime at) {
     event_ = number;
     now_ = at;
@@ -90,7 +91,7 @@ class Oracles {
   // Call this when a fault has set the clock of one host forward by `by`. The time in the log
   // entries may then jump forward, too.
   virtual void on_clock_jump(Duration /*by*/) {}
-  // Call this when a node tells a client that its session has expired. The oracles then check that
+  // Call this when a node tells a client that its session has expired. This class then checks that
   // the session is really no longer open. `index` is the log entry at which the node decided this
   // (see ClientResponse::index).
   virtual void on_expired(const SessionId& /*session*/, LogIndex /*index*/) {}

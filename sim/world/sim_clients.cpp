@@ -12,8 +12,8 @@ namespace tally::sim {
 namespace {
 
 // The kinds of random choices that a client makes. For example, kThink chooses the pause before an
-// operation. Each kind gets its own random numbers, because its value is passed to draw()
-// (core/draw.h). sim/workload/ uses the values that are missing here.
+// operation. The constant is passed to draw() (core/draw.h), so that each kind gets its own random
+// numbers. The numbering has gaps, because sim/workload/ uses 4, 6 and others for its own choices.
 enum Aspect : uint64_t {
   kThink = 1,
   kKind = 2,
@@ -216,14 +216,15 @@ void SimClients::begin_command(uint32_t number, uint64_t lane_number) {
   client.client->start(now(), lane_number, std::move(request));
 }
 
-// Returns the command of the operation that this lane executes now.
+// Returns the bytes of the command that the client must send for its current operation,
+// `lane.operation`.
 Bytes SimClients::command_of(const Lane& lane) const {
   return Bytes::passing(work_.request(lane.id, lane.operation));
 }
 
-// Creates the request for the command that `lane` is executing. The request gets a sequence number,
-// so that the nodes can recognise it if it is sent again. It gets a random idempotency key instead
-// if the operation asks for one, or if the nodes have no sessions.
+// Creates the request for the client's current command, `lane.operation`. The request gets a
+// sequence number, so that the nodes can recognise it if it is sent again. It gets a random
+// idempotency key instead if the operation asks for one, or if the nodes have no sessions.
 // REQUIRES: the operation is a command.
 Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   Client::Execute execute{command_of(lane)};
@@ -248,7 +249,8 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
 
 // Simulates an attacker who tries to use the client's session. The attacker sends a command with
 // the right session number and sequence number, but a wrong secret. The nodes must reject it. If
-// they execute it, the workload sees an effect that no client has asked for, and reports the bug.
+// they execute it, the simulator's checks find an effect that no client has asked for, and report
+// the bug.
 void SimClients::guess_session(uint32_t number, const Lane& lane) {
   const ExecuteRequest& newest = clients_[number].newest;
   ExecuteRequest guess = newest;
@@ -258,8 +260,8 @@ void SimClients::guess_session(uint32_t number, const Lane& lane) {
   send_once(number, lane, std::move(guess));
 }
 
-// Returns the secret for the session that the client opens for the lane's current operation. The
-// secret prevents other clients from using the session.
+// Returns the secret for a new session, which prevents other clients from using that session. The
+// secret is derived from the id of the operation that needs the session (`lane.id`).
 Bits128 SimClients::session_secret(const Lane& lane) const {
   const uint64_t secret = bits(lane.id.lane, lane.id.sequence, kSecret);
   return {secret, draw(secret, 0)};
@@ -290,8 +292,8 @@ void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
               EventKind::kClientOperation, number, lane_number);
 }
 
-// Continues a command after the restart of its client: sends it again with the same sequence
-// number, or asks for its outcome.
+// Called when a client has restarted while a command was unfinished. The client chooses at random
+// whether to send the command again with the same sequence number, or only to ask for its outcome.
 void SimClients::resume(uint32_t number, uint64_t lane_number) {
   SimClient& client = clients_[number];
   const Lane& lane = client.lanes[lane_number];
@@ -301,7 +303,8 @@ void SimClients::resume(uint32_t number, uint64_t lane_number) {
   flush(number);
 }
 
-// Sends a request to a random node. The request is never repeated, and its answer is ignored.
+// Sends an extra request, such as a forged one, to a random node. It bypasses the client's normal
+// handling of requests, so it is never repeated, and its answer is ignored.
 template <class Operation>
 void SimClients::send_once(uint32_t number, const Lane& lane, Operation operation) {
   ClientRequest request;
@@ -339,8 +342,9 @@ void SimClients::begin_probe() {
 void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   SimClient& client = clients_[number];
   const auto& response = std::get<ClientResponse>(envelope.message);
-  // The last client tests whether the nodes can still commit entries. A rejected command also
-  // passes this test, because the nodes commit a command before they reject it.
+  // The client with the highest number, the prober, tests whether the nodes can still commit
+  // entries. A rejection proves this just as well as a success, because a command is rejected only
+  // when its committed entry is applied.
   const bool prober = number + 1 == clients_.size();
   const bool decided = response.outcome == Outcome::kOk || response.outcome == Outcome::kRejected;
   if (prober && decided) probe_done_ = true;
@@ -350,9 +354,9 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   flush(number);
 }
 
-// Called when a node has told `client` that its session has expired. Lets the oracles check that
-// the session was really closed at the log index `index`. `own_session` is the session that the
-// client had before it got this answer.
+// Called when a node has told `client` that its session has expired. Asks the simulator to check
+// that the session was really closed at the log index `index`. `own_session` is the session that
+// the client had before it got this answer.
 void SimClients::check_expired(SimClient& client, const SessionId& own_session, LogIndex index) {
   const auto& sends = client.client->sends();
   const bool left = std::any_of(sends.begin(), sends.end(), [](const Client::Send& send) {
@@ -440,9 +444,9 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (!has_sessions_ && !probe_done_) {
-        // This is the client that tests the nodes at the end of the run, and its command has not
-        // succeeded. Try again with a new command, because nodes without sessions could execute a
-        // repeated one twice.
+        // The last client in clients_ sends a test command at the end of the run, and this command
+        // has not succeeded. Try again with a new command. Resending the old one could execute it
+        // twice, because this system has no sessions with which to recognise repeated commands.
         begin_probe();
       }
     }
@@ -455,8 +459,8 @@ void SimClients::flush(uint32_t number) {
   queue_.push(at, EventKind::kClientTimer, number, ++client.timer_generation);
 }
 
-// Asks the nodes whether a command was executed, if the command has ended with an unknown outcome.
-// The client does this only for commands with an idempotency key (ClientOperation::KEYED), and only
+// If a command has ended with an unknown outcome, asks the nodes whether it was executed. The
+// client does this only for commands with an idempotency key (ClientOperation::KEYED), and only
 // once. Returns true if it has asked.
 bool SimClients::ask_outcome(const Client::Done& done, SimClient& client, Lane& lane) {
   const bool asks = lane.operation.manner() == ClientOperation::KEYED && !lane.sent_before &&
@@ -474,9 +478,9 @@ Operation::Status SimClients::status_of(const Client::Done& done) {
   switch (done.outcome) {
     case Outcome::kOk: return Operation::Status::kOk;
     case Outcome::kRejected:
-      // The reason kRefused means that the state machine has refused the command. For all other
-      // reasons, the request was rejected before the state machine saw the command, for example
-      // because the session has expired.
+      // The operation counts as rejected only if the state machine itself said no
+      // (Reason::kRefused). Otherwise, the command never reached the state machine, for example
+      // because the session had expired. That counts as failed.
       return done.reason == Reason::kRefused ? Operation::Status::kRejected
                                              : Operation::Status::kFailed;
     case Outcome::kUnknown: return Operation::Status::kUnknown;
@@ -498,11 +502,12 @@ void SimClients::record(Client::Done& done, Lane& lane) {
   lane.open = false;
   const std::optional<Time> sent_before = std::exchange(lane.sent_before, {});
   const std::optional<Time> first_sent_at = sent_before ? sent_before : done.first_sent_at;
-  // The client never sent a request for this operation, so there is nothing to judge.
+  // The client never sent a request for this operation. Count it as failed, but do not record it,
+  // because it cannot have had any effect.
   if (!first_sent_at) return count(Operation::Status::kFailed);
-  // If this was the client's second request for the command, a failure proves nothing: the first
-  // request may still have been executed. So record the outcome as unknown if the second request
-  // was not applied, or got the answer "expired".
+  // If `sent_before` is set, the client has sent the command, and then repeated it or asked for its
+  // outcome. The first request may have been executed even if the second one fails. So record the
+  // outcome as unknown if the second request was not applied, or got the answer "expired".
   const bool undecided =
       sent_before && (done.outcome == Outcome::kNotApplied || done.reason == Reason::kExpired);
   count(work_.record(lane.id, lane.operation,
@@ -521,7 +526,8 @@ void SimClients::finish() {
       const std::optional<Time> sent_at =
           lane.sent_before ? lane.sent_before : client.client->first_sent_at(operation_id);
       lane.open = false;
-      // The client never sent a request for this operation, so there is nothing to judge.
+      // If the client never sent a request for this operation, the operation cannot have had an
+      // effect, and need not be recorded.
       if (!sent_at || opens_session(lane)) continue;
       count(work_.record(lane.id, lane.operation,
                          {.invoke_ns = sent_at->time_since_epoch().count()}));

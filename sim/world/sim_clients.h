@@ -25,12 +25,13 @@ namespace tally::sim {
 
 class Oracles;
 
-// The maximum number of operations that one client can have in flight. Each of them runs in its own
-// lane. Client 0 may use the lanes 1 to 16, client 1 the lanes 17 to 32, and so on. A recorded
-// history shows each lane as a separate client.
+// The maximum number of operations that one client can have in flight. A client has this many
+// lanes, and each lane runs one operation at a time. Client 0 has the lanes 1 to 16, client 1 the
+// lanes 17 to 32, and so on. The recorded history of operations shows each lane as a separate
+// client.
 inline constexpr uint64_t kLanesPerClient = 16;
-// Returns the client that owns the lane with this number: client 0 for the lanes 1 to 16, client 1
-// for the lanes 17 to 32, and so on.
+// Returns the client that owns the lane with this number. A lane runs a client's operations one at
+// a time. Client 0 owns the lanes 1 to 16, client 1 the lanes 17 to 32, and so on.
 inline uint32_t client_of_lane(uint64_t number) {
   return static_cast<uint32_t>((number - 1) / kLanesPerClient);
 }
@@ -52,16 +53,17 @@ class SimClients {
              EventQueue& queue, SimNetwork& network, Oracles& oracles, Workload& work,
              bool has_sessions);
 
-  // Schedules the first operation in each lane of each client. The last client is left out, because
-  // it is reserved for probe(), which tests at the end of the run whether the nodes still work.
+  // Schedules the first operations of each client, one for each sequence of operations (Lane) that
+  // it runs in parallel. The last client is left out. It is reserved for probe(), which tests at
+  // the end of the run whether the nodes still work.
   void start();
   // Prevents all clients from beginning new operations. Operations in flight continue.
   void stop() { stopped_ = true; }
   // Tests whether `nodes` can still commit entries: a special client, the prober, sends one
   // command to them. The prober gives up after `limit`.
   void probe(Duration limit, std::vector<NodeId> nodes);
-  // Returns true if the nodes have committed the command that probe() sent. An answer that rejects
-  // the command proves this too, because the nodes commit a command before they reject it.
+  // Returns true if the nodes have committed the test command that probe() sent. A rejection counts
+  // too, because a command is rejected only when it is executed, which is after its commit.
   bool probe_done() const { return probe_done_; }
 
   void on_receive(uint32_t client, const Envelope& envelope);
@@ -69,11 +71,12 @@ class SimClients {
   // Call this when a client has sent a request to a node that is down. After a short delay, the
   // client notices that its connection is broken.
   void on_refused(uint32_t client, NodeId node);
-  // Begins the client's next operation in `lane`. If a restart of the client has interrupted the
-  // lane's current operation, continues that operation instead.
+  // Begins the client's next operation. A client runs several sequences of operations in parallel,
+  // and `lane` selects the sequence. If a restart of the client has interrupted an operation of
+  // this sequence, continues that operation instead.
   void on_operation(uint32_t client, uint64_t lane);
-  // Call this when a client's timer event arrives. Returns true if the client's deadline has come,
-  // and the caller must then call on_timer(). Returns false in two cases:
+  // Call this when a client's timer event arrives. Returns true if the client's deadline has come.
+  // The caller must then call on_timer(). Returns false in two cases:
   // - A newer timer event has replaced this one.
   // - The client has postponed its deadline. The function then schedules an event for the new time.
   bool take_timer(uint32_t client, uint64_t generation);
@@ -105,28 +108,28 @@ class SimClients {
   uint32_t client_count() const { return static_cast<uint32_t>(clients_.size()); }
 
  private:
-  // A sequence of operations that a client executes one after the other. A client with three lanes
-  // can have three operations in flight.
+  // A lane works like a thread of a client: it executes one operation after the other. Lanes run in
+  // parallel, so a client with three lanes can have three operations in flight.
   struct Lane {
-    // The id of the operation that this lane began most recently, such as "operation 5 of lane 2".
+    // The id of the most recently begun operation in this Lane, such as "operation 5 of lane 2".
     OperationId id;
     // True while `operation` is in flight.
     bool open = false;
     ClientOperation operation;
     // The idempotency key of the current command: a random id by which the nodes recognise a
-    // repeated request. It is used instead of a sequence number for ClientOperation::KEYED and
-    // ASKED, and whenever the nodes have no sessions.
+    // repeated request. The client sends it instead of a sequence number if the operation asks for
+    // this (ClientOperation::KEYED or ASKED), or if the nodes do not support sessions.
     Client::Execute::Keyed key;
-    // The session and the sequence number of the current command, so that the client can repeat it
-    // after a restart (ClientOperation::RESUMED). The sequence number is 0 until the session is
-    // open.
+    // The session and the sequence number of the current command. A client that restarts needs them
+    // to send the same command again (ClientOperation::RESUMED). The sequence number is 0 until the
+    // session is open.
     Client::Execute::Numbered numbered;
-    // When the client first sent the command, if it follows it with a second request that repeats
-    // the command or asks for its outcome. The history needs this time, because the first request
-    // may already have been executed.
+    // When the client first sent the command. Set only if the client sends a second request, to
+    // repeat the command or to ask for its outcome. The history must show the operation as
+    // beginning at this time, because the first request may already have been executed.
     std::optional<Time> sent_before;
-    // The operations that the client should execute in this lane, one after the other. Empty if
-    // they are chosen at random.
+    // A fixed list of operations that the client executes one after the other. Each Lane of the
+    // client has its own list. Empty if the operations are chosen at random.
     std::vector<ClientOperation> given;
   };
   struct SimClient {
@@ -136,13 +139,13 @@ class SimClients {
     // can make a deliberate mistake: send a different command with the same sequence number
     // (ClientOperation::REUSED).
     ExecuteRequest newest;
-    // True if the client has already sent a different command with the sequence number of `newest`.
-    // This is a deliberate mistake (ClientOperation::REUSED), which the client makes at most once
-    // per sequence number.
+    // True if the client has already reused the sequence number of its newest request for a
+    // different command. The client makes this mistake on purpose (ClientOperation::REUSED), but at
+    // most once per sequence number.
     bool newest_reused = false;
-    // The session that the client keeps using after a restart. Its number is 0 if no such session
-    // is open. Used only for ClientOperation::RESUMED, in which the client restarts while it is
-    // waiting for an answer.
+    // A session that survives a restart of the client, or a session with the number 0 if none is
+    // open. Only operations of the kind ClientOperation::RESUMED use it. In these, the client
+    // restarts while it is waiting for an answer, and then continues in the same session.
     SessionId kept_session;
     // The sequence number for the next request in `kept_session`. Like the session, this number
     // survives a restart of the client.
@@ -170,9 +173,9 @@ class SimClients {
   Bytes command_of(const Lane& lane) const;
   Client::Execute as_request(SimClient& client, Lane& lane);
   void guess_session(uint32_t client, const Lane& lane);
-  // Returns true if the lane's operation is still waiting for a session, and has not sent its
-  // command yet. This applies only to ClientOperation::RESUMED, in which the client opens a session
-  // first, so that it can reuse the session after a restart.
+  // Returns true if `lane.operation` is still waiting for a session, and has not sent its command
+  // yet. This happens only in operations marked ClientOperation::RESUMED. For these, the client
+  // opens a session first, so that it can reuse the session after a restart.
   static bool opens_session(const Lane& lane) {
     return lane.operation.manner() == ClientOperation::RESUMED && lane.numbered.sequence == 0;
   }

@@ -29,9 +29,9 @@ void SimDisk::set_client(DiskClient* client) { client_ = client; }
 
 // ---- Files and names ----
 
-// Returns the FNV-1a hash of a file name. The disk uses it to compute the random numbers for this
-// file. A library's hash function is not used, because it could change, and the same seed would
-// then give a different run.
+// Returns the FNV-1a hash of a file name. The disk's random choices for this file, such as which
+// writes survive a crash, are computed from it. A library's hash function is not used, because it
+// could change, and the same seed would then give a different run.
 uint64_t SimDisk::hash_name(std::string_view name) {
   uint64_t hash = 0xcbf29ce484222325ULL;
   for (const char byte : name) {
@@ -75,8 +75,9 @@ void SimDisk::free_unreferenced_files() {
     if (std::any_of(names_.begin(), names_.end(), refers)) continue;
     if (std::any_of(media_names_.begin(), media_names_.end(), refers)) continue;
     if (file.first_op != kNone || std::any_of(name_changes_.begin(), name_changes_.end(), refers)) {
-      // The file is deleted, but a disk call or an unsynced change of the directory still refers to
-      // it. Set the flag, so that the next call of this function tries again to free the file.
+      // The file's name is gone, but its data cannot be freed yet: a disk call or an unsynced
+      // change of the directory still refers to it. Set `names_dropped_`, so that the next call of
+      // this function tries again.
       names_dropped_ = true;
       continue;
     }
@@ -124,9 +125,9 @@ void SimDisk::add_name_change(DiskCall call, std::string_view name, std::string_
   name_changes_.push_back(std::move(change));
 }
 
-// Returns how many of the unsynced changes of the directory have completed. A sync that begins now
-// makes only these changes durable. They are at the front of name_changes_, because changes
-// complete in order.
+// Returns how many directory changes, such as renames, have completed but are not durable yet. A
+// sync that begins now covers only these changes, and not those still in progress. Changes complete
+// in order, so the completed ones are at the front of name_changes_.
 size_t SimDisk::completed_names() const {
   size_t count = 0;
   while (count < name_changes_.size() && name_changes_[count].completed) ++count;
@@ -307,8 +308,8 @@ void SimDisk::truncate(std::string_view name, uint64_t size, DiskToken token) {
   }
   if (!begin(DiskCall::kTruncate, name, slot, status)) return;
   if (status == DiskStatus::kOk) {
-    // Truncating a file removes all bytes after its new end. Record these bytes as overwritten with
-    // zeros, because they must read as zeros if the file is extended again later.
+    // Treat the truncation as a write of zeros over the bytes that are cut off. These bytes must
+    // read as zeros if the file is extended again later.
     File& file = files_[slot];
     const uint64_t cut_bytes = file.size > size ? file.size - size : 0;
     file.dirty_data.append(cut_bytes, '\0');

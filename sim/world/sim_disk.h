@@ -72,9 +72,9 @@ namespace tally::sim {
 
 inline constexpr uint64_t kSectorBytes = 512;
 
-// The moments at which the simulator can crash the host during a disk call. Here, "write" also
-// stands for creating, truncating, renaming and removing a file, and "sync" also stands for
-// sync_directory. Reads have no such moments.
+// The moments at which the simulator can crash the host during a disk call. Creating, truncating,
+// renaming and removing a file count as writes, and sync_directory() counts as a sync. Reads have
+// no such moments.
 enum class DiskPoint : uint8_t {
   // The node has called write(), but nothing has been written yet.
   kBeforeWrite,
@@ -92,7 +92,8 @@ struct DiskLosses {
   uint64_t writes_lost = 0;
   // Writes of which some sectors became durable and others did not.
   uint64_t writes_torn = 0;
-  // Creations, renamings and removals of files that did not become durable.
+  // How many times the creation, renaming or removal of a file was lost because it was not yet
+  // durable.
   uint64_t names_lost = 0;
 };
 
@@ -107,21 +108,23 @@ enum class DiskCall : uint8_t {
   kRead,
 };
 
-// The kinds of random choices that the simulated disk makes. Each random number comes from
-// SimDiskHost::disk_draw(), which always gives the same result for the same arguments. So each
-// choice identifies itself by its kind and two numbers, `ordinal` and `key`.
+// The kinds of random choices that the simulated disk makes. For each choice, the disk passes the
+// kind and two numbers, `ordinal` and `key`, to SimDiskHost::disk_draw(). Different choices need
+// different arguments, because the same arguments always give the same random number.
 enum class DiskAspect : uint8_t {
-  // How long a disk call takes. disk_draw() gets 0 as `key`, and the number of the call as
-  // `ordinal`. Calls are numbered separately for each file, and for the directory.
+  // The random choice of how long a disk call takes. The arguments of disk_draw() are `key` = 0 and
+  // `ordinal` = the serial number of the disk call. Each file counts its calls separately, and so
+  // does the directory.
   kLatency,
-  // How many of the unsynced changes to one sector survive a crash. disk_draw() gets the number of
-  // the sector as `key`, and the number of the file's first unsynced call as `ordinal`.
+  // How many of the unsynced changes to one sector survive a crash. The random number for this
+  // choice comes from disk_draw(). Its argument `key` is the number of the sector, and `ordinal` is
+  // the number of the first disk call on the file that is not synced yet.
   kCrashSector,
-  // Which size a file has after a crash. disk_draw() gets 0 as `key`, and the number of the file's
-  // first unsynced call as `ordinal`.
+  // The random choice of a file's size after a crash. To identify this choice, disk_draw() gets the
+  // number of the file's first unsynced disk call as `ordinal`, and 0 as `key`.
   kCrashSize,
-  // How many of the unsynced changes to the directory survive a crash. disk_draw() gets 0 as `key`,
-  // and the number of the first such change as `ordinal`.
+  // The random choice of how many unsynced changes to the directory survive a crash. It is made by
+  // calling disk_draw() with `key` = 0, and `ordinal` = the number of the first unsynced change.
   kCrashNames,
 };
 
@@ -132,23 +135,25 @@ class SimDiskHost {
   virtual ~SimDiskHost() = default;
   // Asks the host to call SimDisk::complete(op_id) after `delay` of virtual time.
   virtual void disk_schedule(uint64_t op_id, Duration delay) = 0;
-  // Returns 64 random bits for one choice that the disk makes (see DiskAspect). The same arguments
-  // always give the same bits, as long as the host and the seed are the same. `file_key` is a hash
-  // of the file's name, or 0 for the directory.
+  // Returns 64 random bits for one choice that the disk makes. `aspect` is the kind of choice (see
+  // DiskAspect), and `ordinal` and `key` tell choices of the same kind apart. `file_key` is a hash
+  // of the file's name, or 0 for the directory. For a given host and seed, the same arguments
+  // always give the same bits.
   virtual uint64_t disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect,
                              uint64_t key) = 0;
-  // Called just before the disk executes a call, and again just after the call has completed. The
-  // host can crash at these moments, by calling freeze(). In the first case, the call is never
-  // executed. In the second, the node never learns the result.
+  // Gives the host a chance to crash, which it does by calling freeze(). Called just before the
+  // disk executes a call, and just after the call has completed. A crash before the call means that
+  // it is never executed. A crash after it means that the node never learns the result.
   //
-  // `file` is empty for sync_directory, and after a file was created, renamed or removed.
+  // `file` is the name of the file that the call affects. It is empty for sync_directory, and on
+  // completion of a call that creates, renames or removes a file.
   virtual void disk_point(DiskPoint point, std::string_view file) = 0;
   // Called after a successful sync, once for each write that the sync has made durable, in the
   // order of the writes. It is not called for unsynced writes that happen to survive a crash. Use
   // media() to see those.
   virtual void disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) = 0;
-  // Lets the host make a disk call fail. Returns the error that the call should report, or kOk to
-  // let it succeed. SimDisk uses this function only after set_faults(true).
+  // Asks the host whether a disk call should fail. Returns the error that the call should report,
+  // or kOk to let it succeed. SimDisk asks only after set_faults(true).
   virtual DiskStatus disk_fault(DiskCall call, uint64_t file_key, uint64_t ordinal) {
     static_cast<void>(call), static_cast<void>(file_key), static_cast<void>(ordinal);
     return DiskStatus::kOk;
@@ -177,8 +182,8 @@ class SimDisk final : public Disk {
   std::vector<std::string> list() override;
   std::optional<uint64_t> size(std::string_view file) override;
   DiskStatus read(std::string_view file, uint64_t offset, size_t length, std::string& out) override;
-  // Always succeeds. If a killed process has left unsynced writes in the page cache, this call
-  // makes them durable, as PosixDisk does.
+  // Stands in for locking the data directory, and always succeeds. Like PosixDisk::lock(), it also
+  // syncs any writes that a killed process has left in the page cache.
   bool lock() override;
   void start_read(std::string_view file, uint64_t offset, size_t length, std::string* out,
                   DiskToken token) override;
@@ -201,8 +206,8 @@ class SimDisk final : public Disk {
   // Sets the maximum total size of all files in bytes. A write that would exceed this size fails
   // with kNoSpace.
   void set_capacity(uint64_t bytes) { capacity_bytes_ = bytes; }
-  // Chooses whether the host can make disk calls fail. If `asked` is true, the disk asks
-  // SimDiskHost::disk_fault() whether a call should fail.
+  // Switches simulated failures of disk calls on (true) or off (false). While they are on, the disk
+  // asks SimDiskHost::disk_fault() whether a call should fail.
   void set_faults(bool asked) { faults_asked_ = asked; }
   // While the disk is stalled, no call completes. When the stall ends, the calls that should have
   // completed in the meantime do so in their original order.
@@ -210,8 +215,7 @@ class SimDisk final : public Disk {
   // If `armed` is true, the next sync or sync_directory fails with kIoError. If `armed` is false,
   // an earlier request for such a failure is cancelled.
   void fail_next_sync(bool armed) { sync_fails_ = armed; }
-  // Returns true if fail_next_sync() has requested that a sync fails, and this has not happened
-  // yet.
+  // Returns true if the next sync will fail because of a call of fail_next_sync().
   bool sync_fails() const { return sync_fails_; }
   // The total size of all files in bytes, including data that is not synced yet.
   uint64_t used_bytes() const { return used_bytes_; }
@@ -230,8 +234,8 @@ class SimDisk final : public Disk {
 
   // Flips one bit of the selected byte.
   std::string rot(uint64_t place, std::string_view prefix);
-  // Simulates a write that went to the wrong place. The sector with the selected byte is filled
-  // with zeros, and its data overwrites another sector.
+  // Simulates a write that went to the wrong place. `place` selects a sector. Its data is copied
+  // over another sector, and the selected sector is filled with zeros.
   std::string misdirect(uint64_t place, std::string_view prefix);
   // Makes the sector that contains the selected byte unreadable.
   std::string spoil(uint64_t place, std::string_view prefix);
@@ -248,8 +252,8 @@ class SimDisk final : public Disk {
   // made, but does not report their completion. Unsynced writes stay in the page cache, so only a
   // later power loss can destroy them.
   void detach_client();
-  // Simulates a power loss. First does the same as detach_client(). Then random numbers decide
-  // which of the unsynced calls survive.
+  // Simulates a power loss. The node's process ends, as in detach_client(). Then the disk chooses
+  // at random which of the unsynced changes survive.
   void crash();
   // Replaces the disk by a new, empty one. Settings such as the latency are kept.
   void wipe();
@@ -265,12 +269,12 @@ class SimDisk final : public Disk {
   void lose(std::string_view file, uint64_t offset, uint64_t bytes);
 
   // Returns the durable content of a file, or nullopt if no file with this name is durable. The
-  // oracles use this function to check that everything that must be durable is on the disk. The
+  // simulator uses this function to check that everything that must be durable is on the disk. The
   // result is valid until the next call on this object.
   std::optional<std::string_view> media(std::string_view file) const;
   // Returns the offset just after the last damaged byte of the file, or 0 if the file was never
-  // damaged. If a node reports that it has lost its term and vote, the oracles use this to check
-  // whether the damage can have reached them.
+  // damaged. If a node reports that it has lost its term and vote, the simulator uses this offset
+  // to check whether the damage can explain the loss.
   uint64_t struck_end(std::string_view file) const;
   // Returns the names of all durable files, sorted.
   std::vector<std::string> media_list() const;
@@ -290,11 +294,12 @@ class SimDisk final : public Disk {
 
   // A write or truncation that is not synced yet.
   struct Dirty {
-    // The number of this call among all calls on the file, counted from 0. A sync makes all calls
-    // below a certain number durable (see Op::covered).
+    // The position of this write or truncation among all disk calls on the file, counted from 0. It
+    // decides whether a sync makes the change durable: a sync with Op::covered = 5 does so for the
+    // positions 0 to 4.
     uint64_t ordinal = 0;
     uint64_t offset = 0;
-    // The length of the range that the write or truncation changes, in bytes.
+    // How many bytes of the file this write or truncation changes, starting at `offset`.
     uint64_t bytes = 0;
     // The offset in File::dirty_data at which the data of this write or truncation begins.
     uint64_t data = 0;
@@ -306,8 +311,8 @@ class SimDisk final : public Disk {
   };
   struct File {
     bool used = false;
-    // A hash of the file's current name. The file's random numbers are computed from it, so that
-    // different files get different latencies, for example.
+    // A hash of the file's current name. The simulated disk mixes it into each random choice about
+    // this file, so that different files get different latencies, for example.
     uint64_t key = 0;
     // How many calls were made on this file so far.
     uint64_t ordinal = 0;
@@ -317,9 +322,9 @@ class SimDisk final : public Disk {
     std::string name;
     // The durable content of the file, which survives a power loss.
     std::string media;
-    // The offset of the newest durable write. Faults damage only bytes before this offset, because
-    // damage in the newest write looks exactly like a write that a crash has interrupted. No node
-    // could be expected to detect it.
+    // The offset at which the newest durable write begins. Faults damage only bytes before this
+    // offset. A node could not be expected to report damage in the newest write, because it would
+    // look exactly like an unfinished write after a crash.
     uint64_t newest_offset = 0;
     // The offset just after the last byte that was ever damaged, or 0 if the file was never
     // damaged.
@@ -328,8 +333,9 @@ class SimDisk final : public Disk {
     std::vector<uint64_t> spoiled;
     // The writes and truncations that are not synced yet, in the order in which they were made.
     std::vector<Dirty> dirty;
-    // The data of all the writes in `dirty`, joined together in order. For a truncation, the data
-    // is one zero for each byte that was cut off.
+    // The data of all the writes in `dirty`, joined together in order. A truncation is stored like
+    // a write of zeros over the bytes that it cuts off, because they must read as zeros if the file
+    // grows again.
     std::string dirty_data;
     // The queue of calls in flight on this file: the positions of its first and last call in ops_.
     // The calls complete one after the other, in the order of the queue.
@@ -358,11 +364,11 @@ class SimDisk final : public Disk {
     uint64_t id = 0;
     DiskCall call = DiskCall::kWrite;
     DiskStatus status = DiskStatus::kOk;
-    // The file that the call uses, as a position in files_, or kNone for a call on the directory.
+    // The file on which this disk call works, as a position in files_. kNone if the call works on
+    // the directory.
     uint32_t file = kNone;
-    // Links this element of ops_ into a list. For a call in flight, this is the position of the
-    // next call on the same file, or on the directory. For an unused element, it is the position of
-    // the next unused one.
+    // The position in ops_ of the next element of a linked list. Each file has a list of its calls
+    // in flight, and so has the directory. One more list links the unused elements.
     uint32_t next = kNone;
     DiskToken token = 0;
     // The number of this call among the calls on the same file, or on the directory. The call's
@@ -372,15 +378,15 @@ class SimDisk final : public Disk {
     std::string* out = nullptr;
     uint64_t offset = 0;
     uint64_t length = 0;
-    // For a sync: the writes that it makes durable. For example, 5 means all writes to the file
-    // whose Dirty::ordinal is below 5.
+    // For a sync: says which writes it makes durable. The writes to a file are numbered
+    // (Dirty::ordinal), and the sync covers those with a number below this value.
     uint64_t covered = 0;
   };
 
   static uint64_t hash_name(std::string_view name);
-  // Copies the part of a file that two buffers have in common from `bytes` to `out`. `bytes` begins
-  // at the file offset `from`, and `out` is for the range [begin, end). For example, if `bytes`
-  // holds [0, 100) and `out` is for [80, 150), the range [80, 100) is copied.
+  // `bytes` and `out` each stand for a range of the same file: `bytes` begins at the offset `from`,
+  // and `out` covers [begin, end). Copies the overlap of these ranges from `bytes` to `out`. For
+  // example, if `bytes` covers [0, 100) and `out` covers [80, 150), the range [80, 100) is copied.
   static void copy_shared(std::string_view bytes, uint64_t from, uint64_t begin, uint64_t end,
                           char* out);
   uint32_t find(std::string_view name) const;
@@ -391,8 +397,8 @@ class SimDisk final : public Disk {
   uint32_t enqueue(DiskCall call, uint32_t file, DiskToken token, DiskStatus status,
                    uint64_t covered);
   void schedule(uint32_t slot);
-  // The byte that should be damaged, as a file and an offset. `file` is kNone if there is no byte
-  // that may be damaged.
+  // The position of the byte that a fault will damage. `file` is kNone if no suitable byte exists,
+  // for example because the disk is empty.
   struct Spot {
     uint32_t file = kNone;
     uint64_t offset = 0;
@@ -402,7 +408,8 @@ class SimDisk final : public Disk {
   static void strike(File& file, uint64_t end) { file.struck_end = std::max(file.struck_end, end); }
   // Returns true if the range [begin, end) overlaps an unreadable sector.
   bool is_spoiled(const File& file, uint64_t begin, uint64_t end) const;
-  // Makes the sectors in the range [begin, end) readable again, because they were written again.
+  // Makes any unreadable sectors in the byte range [begin, end) readable. Called when the range is
+  // overwritten, because a write repairs a bad sector.
   void mend(File& file, uint64_t begin, uint64_t end);
   void add_dirty(File& file, uint64_t offset, uint64_t bytes, uint64_t size_after, bool is_write);
   void make_durable(File& file, uint64_t covered);
@@ -442,8 +449,8 @@ class SimDisk final : public Disk {
   // The unsynced creations, renamings and removals of files, in order. Applying them to the durable
   // directory (media_names_) gives the directory that the node sees (names_).
   std::vector<NameChange> name_changes_;
-  // All changes of the directory in a run are numbered from 0. This is the number of the first
-  // change in name_changes_.
+  // The sequence number of the first element of name_changes_. All creations, renamings and
+  // removals of files in a run are numbered from 0.
   uint64_t names_ordinal_ = 0;
   // True if there may be a deleted file whose memory has not been freed yet. If false,
   // free_unreferenced_files() can skip its search.
@@ -461,12 +468,13 @@ class SimDisk final : public Disk {
   uint64_t directory_ordinal_ = 0;
   uint32_t first_directory_op_ = kNone;
   uint32_t last_directory_op_ = kNone;
-  // Which unsynced calls have changed which sectors, as pairs of (sector number, position in
-  // File::dirty). Only settle() uses this list. It is a member so that its memory is reused.
+  // Which unsynced writes have changed which sectors, as pairs of (sector number, position of the
+  // write in File::dirty). settle() uses this list to decide what survives a crash or a failed
+  // sync. It is a member only so that its memory is reused.
   std::vector<std::pair<uint64_t, uint32_t>> touched_;
-  // For each write in File::dirty: how many of its sectors have survived a crash or a failed sync.
-  // settle() fills this vector, and count_losses() reads it. It is a member so that its memory is
-  // reused.
+  // For each unsynced write to a file (File::dirty): how many of its sectors have survived a crash
+  // or a failed sync. settle() fills this vector, and count_losses() reads it. The vector is kept
+  // between calls only to reuse its memory.
   std::vector<uint32_t> reached_;
   DiskLosses losses_;
 };

@@ -1,6 +1,6 @@
 // This file contains the part of SimDisk that decides which data survives. It makes writes durable,
 // loses unsynced writes in a crash, and damages stored data. It also contains the functions with
-// which the oracles inspect the disk. The calls that a node makes are in sim_disk.cpp.
+// which the simulator's checks inspect the disk. The calls that a node makes are in sim_disk.cpp.
 
 #include <fmt/format.h>
 
@@ -23,9 +23,9 @@ void SimDisk::copy_shared(std::string_view bytes, uint64_t from, uint64_t begin,
               shared_end - shared_begin);
 }
 
-// Makes the file's oldest unsynced writes and truncations durable, in order. It stops at the first
-// one whose Dirty::ordinal is `covered` or higher. For a sync, this is the first one that had not
-// completed when the sync began.
+// Makes the file's unsynced writes and truncations durable, oldest first. They are numbered
+// (Dirty::ordinal), and only those with a number below `covered` are included. A sync chooses
+// `covered` so that it includes only calls that had completed when the sync began.
 void SimDisk::make_durable(File& file, uint64_t covered) {
   size_t count = 0;
   while (count < file.dirty.size() && file.dirty[count].ordinal < covered) {
@@ -43,8 +43,9 @@ void SimDisk::make_durable(File& file, uint64_t covered) {
 }
 
 // Decides at random which parts of the file's unsynced writes and truncations survive a crash or a
-// failed sync, and discards the rest. Calls whose Dirty::ordinal is `covered` or higher are left
-// alone, because they came too late for the failed sync.
+// failed sync, and discards the rest. This affects only the writes and truncations whose number
+// (Dirty::ordinal) is below `covered`. Later ones were not part of the failed sync, so they simply
+// stay unsynced.
 void SimDisk::settle(File& file, uint64_t covered) {
   touched_.clear();
   size_t count = 0;
@@ -53,9 +54,9 @@ void SimDisk::settle(File& file, uint64_t covered) {
   for (; count < file.dirty.size() && file.dirty[count].ordinal < covered; ++count) {
     const Dirty& dirty = file.dirty[count];
     resized = resized || dirty.size_after != file.media.size();
-    // This write may become the file's newest one, so protect it from later damage. A node cannot
-    // tell damage in its newest write from a write that a crash has interrupted. Faults damage only
-    // bytes before newest_offset.
+    // Keep simulated damage away from this write, because it may become the file's newest one.
+    // Damage there looks like a write that a crash has interrupted, so no node could detect it.
+    // Faults damage only the bytes before newest_offset.
     file.newest_offset = std::min(file.newest_offset, dirty.offset);
     size_most = std::max(size_most, dirty.size_after);
     if (dirty.bytes == 0) continue;
@@ -92,9 +93,10 @@ void SimDisk::settle(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
-// Adds the lost and the torn writes among the file's first `count` unsynced calls to losses_. A
-// write is lost if none of its sectors has survived, and torn if only some have.
-// REQUIRES: reached_ says how many sectors of each call have survived.
+// Counts in losses_ how many writes a crash or a failed sync has damaged. Looks only at the file's
+// first `count` unsynced calls. A write counts as lost if none of its sectors has reached the disk,
+// and as torn if only some have.
+// REQUIRES: reached_ says how many sectors of each call have reached the disk.
 void SimDisk::count_losses(const File& file, size_t count) {
   for (size_t i = 0; i < count; ++i) {
     const Dirty& dirty = file.dirty[i];
@@ -109,7 +111,8 @@ void SimDisk::count_losses(const File& file, size_t count) {
   }
 }
 
-// Makes one sector of an unsynced write or truncation durable. Its other sectors are not affected.
+// Makes a part of the unsynced change `dirty` durable: only the bytes that lie in the given sector.
+// The change is a write, or a truncation, which counts as writing zeros.
 void SimDisk::apply_sector(File& file, const Dirty& dirty, uint64_t sector) {
   const std::string_view data(file.dirty_data.data() + dirty.data, dirty.bytes);
   const uint64_t begin = sector * kSectorBytes;
@@ -121,10 +124,11 @@ void SimDisk::apply_sector(File& file, const Dirty& dirty, uint64_t sector) {
 
 // ---- Damage to durable data ----
 
-// Selects the byte that a fault will damage. It may be any durable byte in a file whose name begins
-// with `prefix`, provided that it lies before the file's newest write.
+// Selects the byte that a fault will damage. The candidates are the durable bytes of the files
+// whose names begin with `prefix`. In each file, they end where the newest write begins, because
+// damage there would look like a write that a crash has interrupted.
 //
-// These bytes are numbered from 0, with the files sorted by name. `place` is the number of the
+// The candidates are numbered from 0, with the files sorted by name. `place` is the number of the
 // byte, and wraps around: among 1000 bytes, 2005 selects byte 5.
 SimDisk::Spot SimDisk::spot(uint64_t place, std::string_view prefix) const {
   std::vector<std::pair<std::string_view, uint32_t>> candidates;
@@ -161,8 +165,9 @@ std::string SimDisk::misdirect(uint64_t place, std::string_view prefix) {
   if (from.file == kNone) return {};
   File& source = files_[from.file];
   File& target = files_[to.file];
-  // Returns the start and the length of the sector that contains `offset`. The result leaves out
-  // any bytes of the file's newest write, because faults must not damage that write.
+  // Returns the start and the length of the sector that contains `offset`, cut off where the file's
+  // newest write begins. Faults must spare that write, because a node could not tell damage there
+  // from a write that a crash has interrupted.
   const auto sector = [](const File& file, uint64_t offset) {
     const uint64_t begin = offset / kSectorBytes * kSectorBytes;
     const uint64_t most = std::min<uint64_t>(file.newest_offset, file.media.size());
@@ -185,8 +190,8 @@ std::string SimDisk::spoil(uint64_t place, std::string_view prefix) {
   if (at.file == kNone) return {};
   File& file = files_[at.file];
   const uint64_t sector = at.offset / kSectorBytes;
-  // Leave the sector readable if it contains part of the file's newest write. Damage there would
-  // look exactly like a write that a crash has interrupted, so no node could detect it.
+  // Do not damage a sector that contains part of the file's newest write. The node would mistake
+  // such damage for a write that a crash has interrupted, so it could not be expected to report it.
   if ((sector + 1) * kSectorBytes > file.newest_offset) return {};
   const auto where = std::lower_bound(file.spoiled.begin(), file.spoiled.end(), sector);
   if (where == file.spoiled.end() || *where != sector) file.spoiled.insert(where, sector);
@@ -207,8 +212,8 @@ void SimDisk::mend(File& file, uint64_t begin, uint64_t end) {
   });
 }
 
-// Removes the first `count` calls from the file's list of unsynced calls. Call this when they have
-// become durable or have been lost.
+// Removes the `count` oldest items from the file's list of unsynced writes and truncations. Call
+// this when they have become durable or have been lost.
 void SimDisk::drop_dirty(File& file, size_t count) {
   if (count == 0) return;
   if (count == file.dirty.size()) {
@@ -299,9 +304,10 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // Protect the whole file from damage until the next write. Faults must not damage a file's newest
-  // write, because the damage would look like a write that a crash has interrupted. The newest
-  // write has just been erased, and the offset of the one before it is not known.
+  // Faults must not damage a file's newest write, because that would look like a write interrupted
+  // by a crash. This function has just erased the newest write, and it is not known where the
+  // previous one begins. So treat the whole file as the newest write, until the file is written
+  // again.
   files_[slot].newest_offset = 0;
 }
 

@@ -77,11 +77,12 @@ uint64_t SimNetwork::bits(uint32_t link_number, uint64_t ordinal, NetworkAspect 
 // delayed or duplicated. Messages to and from clients can only be delayed.
 SimNetwork::Effects SimNetwork::choose_effects(uint32_t link_number, uint64_t ordinal,
                                                bool between_nodes) const {
-  // draw(message, aspect) equals bits(link_number, ordinal, aspect), but shares most of the work.
+  // Compute one seed for this message, and derive each random decision below from it. This gives
+  // the same numbers as calling bits() for each decision, but is faster.
   const uint64_t message =
       draw(seed_, static_cast<uint64_t>(Stream::kNetwork), link_number, ordinal);
-  // Returns true if an effect, such as a loss, happens to this message. The chance is `ppm` in a
-  // million, unless force() has requested the effect.
+  // Returns true if an effect, such as a loss, happens to this message. It always happens if
+  // force() has requested it. Otherwise, the chance is `ppm` in a million.
   const auto happens = [&](NetworkAspect aspect, int64_t ppm) {
     return is_forced(aspect) || (ppm > 0 && scale(draw(message, static_cast<uint64_t>(aspect)),
                                                   kMillion) < static_cast<uint64_t>(ppm));
@@ -105,8 +106,8 @@ void SimNetwork::record(NetworkAspect effect) {
 }
 
 bool SimNetwork::is_forced(NetworkAspect aspect) const {
-  // Only an encoded message can be corrupted. So if force() has requested a corruption, the message
-  // must also be encoded and decoded.
+  // Encoding (kCodec) counts as forced whenever corruption (kCorrupt) is forced, because only an
+  // encoded message can be corrupted.
   if (aspect == NetworkAspect::kCodec) aspect = NetworkAspect::kCorrupt;
   return (forced_mask_ >> static_cast<int>(aspect) & 1) != 0;
 }
@@ -127,9 +128,10 @@ void SimNetwork::force(const std::vector<NoiseEvent>& noise) {
   }
 }
 
-// The first step of send(). Stores in `sending_` which message is being sent, in case its loss or
-// delay must be recorded. Stores in `forced_mask_` whether force() has asked to disturb this
-// message, and how.
+// The first step of send(). It sets two members:
+// - `sending_` identifies the message, so that its loss or delay can be recorded later.
+// - `forced_mask_` says what must happen to the message, such as being lost, if an earlier call of
+//   force() has selected it.
 void SimNetwork::begin_send(uint32_t link_number, const Packet& packet) {
   Link& way = links_[link_number];
   const int64_t now_us = queue_.now().time_since_epoch().count() / 1000;
@@ -202,8 +204,8 @@ void SimNetwork::send(Packet&& packet) {
   }
   const std::optional<Strike> strike = find_strike(from, to, packet);
   if (strike && strike->effect == NoiseEvent::LOSE) {
-    // Do not call tell_loss() here, because FaultRunner already writes a line about this message to
-    // the trace.
+    // Record the loss without adding a line to the trace, because FaultRunner already writes one
+    // for this message. tell_loss() would add a second line.
     return tell_fate(packet, queue_.now(), MessageFate::kLost);
   }
   if (effects.lost) {
@@ -237,9 +239,10 @@ void SimNetwork::send(Packet&& packet) {
   deliver(std::move(packet), number, after, params_.fifo());
 }
 
-// Returns the active MESSAGES fault that will lose, delay or duplicate this message, or nullopt if
-// there is none. If there is one, also records the message in struck_, and reduces the number of
-// messages that the fault may still affect.
+// Returns the active fault that will lose, delay or duplicate this message, or nullopt if there is
+// none. Only faults of the kind MESSAGES are considered. Such a fault may affect a limited number
+// of messages, so this call counts the message against that limit. It also adds the message to
+// struck_, the list of affected messages.
 std::optional<SimNetwork::Strike> SimNetwork::find_strike(uint32_t from, uint32_t to,
                                                           const Packet& packet) {
   if (strikes_.empty()) return std::nullopt;
@@ -276,8 +279,9 @@ bool SimNetwork::queue_for_bandwidth(Link& way, const Packet& packet, Duration& 
   return true;
 }
 
-// Schedules a message to arrive after the delay `after`. Messages that are sent with `in_order`
-// never overtake each other on a link, so such a message may arrive later than that.
+// Schedules a message to arrive after the delay `after`. If `in_order` is true, the delay is
+// extended where necessary, so that the message does not overtake an earlier `in_order` message on
+// the same link.
 void SimNetwork::deliver(Packet&& packet, uint32_t link_number, Duration after, bool in_order,
                          bool is_copy) {
   Link& way = links_[link_number];
@@ -306,7 +310,8 @@ void SimNetwork::deliver(Packet&& packet, uint32_t link_number, Duration after, 
   }
 }
 
-// Schedules the delivery of the second copy of a message.
+// Schedules the delivery of an extra copy of a message, to simulate a network that duplicates
+// messages.
 void SimNetwork::deliver_copy(Packet copy, uint32_t link_number, Duration after) {
   deliver(std::move(copy), link_number, after, /*in_order=*/false, /*is_copy=*/true);
 }
@@ -346,11 +351,11 @@ void SimNetwork::drop(uint64_t slot) {
   free_slots_.push_back(static_cast<uint32_t>(slot));
 }
 
-// Tests the codec by encoding the message and decoding it again. Returns true if the message should
-// be delivered. Any bug that the test finds is stored for codec_error().
+// Tests the codec by encoding the message and decoding it again. If this reveals a bug,
+// codec_error() later returns its description. If `corrupt` is true, one byte of the encoded
+// message is changed, and the decoder must reject it.
 //
-// If `corrupt` is true, one byte of the encoded message is changed, and the decoder must reject it.
-// Such a message is never delivered.
+// Returns true if the message should still be delivered. A corrupted message never is.
 bool SimNetwork::pass_codec(Packet& packet, uint32_t link_number, uint64_t ordinal, bool corrupt) {
   frame_.clear();
   encode_frame(packet, group_, frame_);

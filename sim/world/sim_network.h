@@ -41,11 +41,13 @@ namespace tally::sim {
 
 class Narrator;
 
-// A message between two nodes of a system other than Tally. The simulator never reads its bytes.
+// A message between two nodes, used when the simulator tests a system other than Tally. The
+// simulator delivers its bytes without interpreting them.
 struct ForeignMessage {
   std::string bytes;
-  // The kind of this message. `name` is the name that the simulated system uses for it. `type` is
-  // the MessageType with the same name, or OTHER if there is none.
+  // The kind of this message. `name` is what the simulated system calls it, such as "Prepare". If
+  // Tally has a MessageType of that name, such as HEARTBEAT, `type` is that value. Otherwise,
+  // `type` is OTHER.
   std::string name;
   MessageType type = OTHER;
   // A description of the message for the trace.
@@ -54,7 +56,8 @@ struct ForeignMessage {
 
 // A message in the simulated network, with its sender and its receiver.
 struct Packet : Envelope {
-  // If this is not null, the packet carries this message instead of Envelope::message.
+  // The packet's message, if the simulated nodes run a system other than Tally. If it is null, the
+  // message is in Envelope::message.
   std::shared_ptr<const ForeignMessage> foreign = nullptr;
 };
 
@@ -117,16 +120,16 @@ class SimNetwork {
   // message and to describe it in the trace.
   const Packet& peek(uint64_t slot) const { return slots_[slot].packet; }
   VirtualTime sent_at(uint64_t slot) const { return slots_[slot].sent_at; }
-  // Returns how long the message in `slot` has been in flight, if it is unusually late, and 0
-  // otherwise. A message is unusually late if it takes more than twice the normal maximum latency.
+  // If the message with the number `slot` is unusually late, returns how long it has been in
+  // flight. Otherwise returns 0. Unusually late means more than twice the normal maximum latency.
   Duration late_by(uint64_t slot) const;
   // Discards the message that is stored under the number `slot`. Used if the receiver is down or
   // frozen.
   void drop(uint64_t slot);
 
-  // Faults use the functions cut(), cut_clients(), slow() and reset(). Nodes are numbered from 0.
-  // Several faults may affect the same link at the same time. The link works normally again when
-  // the last of these faults has ended.
+  // Simulated faults disturb the network's links by calling cut(), cut_clients(), slow() and
+  // reset(). These functions number the nodes from 0. If several faults affect the same link at
+  // once, the link works normally again only when all of them have ended.
 
   // Cuts the link if `change` is 1. Undoes one earlier cut if `change` is -1. If `sent_arrive` is
   // true, messages that were sent before the cut still arrive.
@@ -140,7 +143,8 @@ class SimNetwork {
   void reset(uint32_t from, uint32_t to);
   bool is_cut(uint32_t from, uint32_t to) const { return link(from, to).cuts > 0; }
 
-  // An active fault of kind MESSAGES: it loses, delays or duplicates chosen messages between nodes.
+  // A fault of kind MESSAGES that is in effect now. It loses, delays or duplicates messages of
+  // certain types on certain links between nodes.
   struct Strike {
     // The position of the fault in the plan.
     uint64_t id = 0;
@@ -149,8 +153,8 @@ class SimNetwork {
     std::vector<bool> links;
     // The message types that the fault affects, as a bit mask with one bit for each MessageType.
     uint32_t types = 0;
-    // More message types that the fault affects, given by name. This is for simulating systems
-    // other than Tally, whose messages may not be in the enum MessageType.
+    // The names of message types that the fault affects in addition to `types`. This is for
+    // simulating systems other than Tally, whose messages may not be in the enum MessageType.
     std::vector<std::string> names;
     // What the fault does with the messages: LOSE, DELAY or DUPLICATE.
     NoiseEvent::Effect effect = NoiseEvent::LOSE;
@@ -168,8 +172,8 @@ class SimNetwork {
     // The name of the message type.
     std::string what;
   };
-  // Begins a fault of kind MESSAGES. If several such faults match a message, only the fault that
-  // began first affects it.
+  // Begins a fault that loses, delays or duplicates chosen messages (the kind MESSAGES). If several
+  // such faults match a message, only the fault that began first affects it.
   void strike(Strike strike) { strikes_.push_back(std::move(strike)); }
   void end_strike(uint64_t id);
   bool has_struck() const { return !struck_.empty(); }
@@ -180,8 +184,9 @@ class SimNetwork {
   // delaying, duplicating and corrupting messages at random. The messages that are in flight at
   // this moment are lost.
   void heal();
-  // Cuts all links between nodes and clients if `held` is true, and restores them if it is false.
-  // Used to test whether the nodes make progress without requests. Call this only after heal().
+  // Cuts all clients off from the nodes if `held` is true, and reconnects them if it is false. Used
+  // to test whether the nodes make progress without requests. Call this only after heal() has ended
+  // all network faults.
   void hold_clients(bool held);
 
   // Returns the number that SimNetwork uses for an endpoint (a node or a client). The nodes have
@@ -199,53 +204,57 @@ class SimNetwork {
   // it.
   uint64_t corrupted_count() const { return corrupted_count_; }
   // Returns a record of each message that the network has lost, delayed, duplicated or corrupted at
-  // random. The effects of faults and of overloaded links are not included.
+  // random. The list leaves out the effects of overloaded links, and of planned faults such as
+  // partitions.
   const std::vector<Noise>& noise() const { return noise_; }
   // Converts a recorded loss, delay, duplication or corruption of a message into a NoiseEvent.
-  // Another run can pass the result to force(), to disturb the same message in the same way.
+  // Calling force() with this NoiseEvent in another run disturbs the same message in the same way.
   NoiseEvent noise_event(const Noise& noise) const;
-  // Describes a bug of the message codec: it has accepted a corrupted message, or changed a correct
-  // one. Empty if no bug was found.
+  // Describes a bug that was found in the encoding or decoding of messages, or is empty if none was
+  // found. For example, the decoder has accepted a corrupted message, or a decoded message differs
+  // from the original.
   const std::string& codec_error() const { return codec_error_; }
 
  private:
   // A request from force() to lose, delay or otherwise disturb one future message. It is removed
   // when that message is sent.
   struct Forced {
-    // Only messages that are sent at this time (in microseconds) or later are affected.
+    // The earliest sending time of the message to disturb, in microseconds.
     int64_t at_us;
     // The type of the message to affect, or nullopt for any type.
     std::optional<MessageType> type;
-    // Counts down to the message that is affected: 1 means the next matching message, 2 the one
-    // after it, and so on.
+    // Counts down to the message that will be disturbed. 1 means the next message that matches
+    // `at_us` and `type`, 2 means the one after it, and so on.
     uint64_t left;
     NetworkAspect effect;
   };
   struct Link {
-    // How many messages were sent on this link, including lost ones. The random numbers for a
-    // message are computed from this number.
+    // How many messages were sent on this link, including lost ones. The count is an input to the
+    // random choices for each message, such as whether it gets lost.
     uint64_t sent_count = 0;
     // How many times the link was reset. Each message remembers this number when it is sent, and is
     // lost if the number changes before it arrives.
     uint64_t epoch = 0;
-    // How many active faults cut this link. It works only if there are none.
+    // How many active faults cut this link. The link carries messages only if this is 0.
     int cuts = 0;
-    // How many of the faults counted in `cuts` also drop the messages that are already in flight.
-    // The other cuts drop only new messages.
+    // How many of the faults that now cut this link also drop the messages that are already in
+    // flight. The other faults drop only new messages.
     int hard_cuts = 0;
     Duration slow_by{0};
-    // When the last message that was sent on this link arrives. If the link keeps messages in
-    // order, the next message must not arrive before this time.
+    // The arrival time of the last message that was sent on this link. If the link keeps messages
+    // in order, the next message must not arrive before this time.
     VirtualTime last_delivery{};
     // For a link with limited bandwidth: when it will have transmitted all messages that are
     // waiting now.
     VirtualTime busy_until{};
-    // The microsecond in which this link last sent a message, and the types of the messages that it
-    // sent in that microsecond. They are used to identify a message, for example as "the second
-    // heartbeat at 1500 microseconds" (see Noise).
+    // The microsecond in which this link last sent a message, and the types of all messages that it
+    // sent in that microsecond. With these, a message can be described as "the second heartbeat at
+    // 1500 microseconds". A later run can then find the same message, for example to lose it again
+    // (see Noise).
     int64_t sent_at_us = -1;
     std::vector<MessageType> sent_types;
-    // The requests from force() to disturb future messages on this link, sorted by time.
+    // The losses, delays and other disturbances that force() has scheduled for future messages on
+    // this link, sorted by time.
     std::vector<Forced> forced;
   };
   // What random noise does to one message.
@@ -260,8 +269,8 @@ class SimNetwork {
   // A message in flight.
   struct Slot {
     Packet packet;
-    // How often the link had been reset when the message was sent (Link::epoch). If this number has
-    // changed when the message arrives, the message is lost.
+    // The value of Link::epoch when the message was sent. Link::epoch grows whenever the link drops
+    // all messages in flight. So if the two differ on arrival, the message is lost.
     uint64_t epoch = 0;
     VirtualTime sent_at{};
     // True if this is the second copy of a message that is delivered twice.
@@ -302,8 +311,8 @@ class SimNetwork {
   std::vector<Slot> slots_;
   std::vector<uint32_t> free_slots_;
   std::vector<Noise> noise_;
-  // Identifies the message that send() is handling now. If the network loses or delays this message
-  // at random, record() saves this value, so that a later run can do the same to the same message.
+  // Identifies the message that send() is handling now. If this message is lost or delayed at
+  // random, record() saves this value. A later run can then repeat exactly this loss or delay.
   Noise sending_;
   // What force() has requested for the message that is being sent, such as a loss or a delay. There
   // is one bit for each NetworkAspect.

@@ -42,8 +42,9 @@ void Story::begin_event(const Event& event, uint64_t origin) {
   if (happened_.back().endpoint != kNowhere) follow(happened_.back().endpoint);
 }
 
-// Records that the current event happens on a certain host or client (`endpoint`). The previous
-// event there becomes one of the causes of the current event.
+// Records that the current event happens on the host or client `endpoint`. An earlier event on the
+// same host or client may have influenced it, so the latest such event is recorded as one of its
+// causes.
 void Story::follow(uint32_t endpoint) {
   uint64_t& last = last_[endpoint];
   if (last > 0 && last < happened_.size()) happened_.back().before.push_back(last);
@@ -126,8 +127,8 @@ void Story::see_detail(const NodeState& state, Topic topic, std::string text) {
 }
 
 // Records the entries that were added to the host's log since the last call. To find them, the
-// function searches backwards for the last entry whose term is the same as before. By Raft's Log
-// Matching Property, only the entries after it can be new.
+// function searches backwards for an index that still has the same term as at the last call. By
+// Raft's Log Matching Property, the log is unchanged up to that index.
 void Story::see_log(const Host& host) {
   const NodeStatus status = host.status();
   std::vector<Term>& terms = log_terms_[host.number()];
@@ -180,7 +181,8 @@ std::vector<Story::Line> Story::past_of(const std::vector<uint64_t>& events) con
   return lines;
 }
 
-// Returns the numbers of the events that have a line for which `matches` returns true.
+// Finds the events that wrote a trace line for which `matches` returns true. Returns the number
+// that identifies each of these events.
 template <class Matches>
 std::vector<uint64_t> Story::events_with(Matches matches) const {
   std::vector<uint64_t> events;

@@ -35,16 +35,17 @@ class Story {
  public:
   // One line of the trace, and the event to which it belongs.
   struct Line {
-    // The number of the event to which this line belongs, counted from 1.
+    // The number of the simulated event that produced this line of the trace. The first event of a
+    // run has the number 1.
     uint64_t event = 0;
     VirtualTime at;
     std::string who;
     std::string text;
-    // True if the line reports a fault, or a message that the network has lost at random. `tallysim
-    // explain` leaves out most of what happened before the first such line.
+    // True if the line reports a fault or the random loss of a message. `tallysim explain` leaves
+    // out most of what happened before the first such line.
     bool is_fault = false;
-    // If the line describes what a node did: the kinds of its trace events, such as
-    // NoteKind::became_leader.
+    // The kinds of events that this line reports, such as NoteKind::became_leader. Used only for
+    // lines that describe what a node did.
     std::vector<NoteKind> notes = {};
 
     bool tells(NoteKind kind) const {
@@ -54,8 +55,8 @@ class Story {
 
   // A message between two nodes, or between a client and a node.
   struct Message {
-    // The number of the event in which the message was handled or lost. A node may handle a message
-    // later than it arrives, because the node can collect several inputs first.
+    // The number of the simulator event in which the message was handled or lost. This can be later
+    // than the message's arrival, because a node may collect several inputs before it handles them.
     uint64_t event = 0;
     VirtualTime sent_at;
     // When the message arrived or was lost.
@@ -112,8 +113,8 @@ class Story {
     std::string text;
   };
 
-  // Records that an entry was added to a host's log during an event. If the log already had an
-  // entry at this index, that entry and all later ones were removed.
+  // An entry that a host has added to its log, and the simulator event in which this happened. If
+  // the log already had an entry at this index, the host has removed that entry and all later ones.
   struct LogEntry {
     uint64_t event = 0;
     VirtualTime at;
@@ -123,8 +124,8 @@ class Story {
     std::string text;  // see Host::entry_text()
   };
 
-  // A client's request and its answer, as text. Runs that use the counter state machine record
-  // their requests in RunResult::history instead.
+  // A client's request and its answer, as text. Used only for state machines other than the
+  // counters, because requests for counters are recorded in RunResult::history.
   struct Request {
     uint64_t lane = 0;  // one of the client's concurrent sequences of operations
     bool is_read = false;
@@ -135,33 +136,35 @@ class Story {
     std::string answer;
   };
 
-  // Creates an empty record for a run with this many hosts and clients.
+  // Creates a Story without any events, for a run with this many hosts and clients.
   explicit Story(uint32_t host_count, uint32_t client_count);
 
   // Begins the next event of the run. `origin` is the number of the event that scheduled it, or 0
   // if it was scheduled before the first event.
   void begin_event(const Event& event, uint64_t origin);
-  // Records that the current event also involves this host. Used for faults, which may act on
-  // several hosts.
+  // Records that the current event involves `host`. An event normally belongs to one host or
+  // client, but a fault may act on several hosts, and calls this for each of them.
   void touch(uint32_t host);
-  // Adds a line of the trace to the current event. `who` is the node, client or other part of the
-  // run that the line is about.
+  // Records a line of trace text as part of the event that the simulator is handling now. `who` is
+  // the node, client or other part of the run that the line is about.
   void add_line(VirtualTime at, std::string_view who, std::string_view text, bool is_fault,
                 std::vector<NoteKind> notes = {});
-  // Adds a message that has just arrived or was just lost. Sets Message::event.
+  // Records a message that has just arrived or was just lost. Sets its Message::event to the number
+  // of the current event.
   void add_message(Message message);
   // Marks the most recently added message as ignored by its receiver.
   // REQUIRES: this message was sent to a node.
   void ignore_last_message();
-  // Call this when the host's node has run. Marks all messages that were waiting for the node as
-  // handled in the current event (see Message::event).
+  // Call this after each wake-up of the host's node. Records that the node has now handled all
+  // messages that were waiting for it, by setting their Message::event to the current event.
   void node_ran(uint32_t host);
   // Records the current state of the host and the entries of its log, if they have changed.
   void see_host(const Host& host);
   void begin_fault(FaultSpan fault) { faults_.push_back(std::move(fault)); }
-  // Records that the fault at this position of the plan has ended.
+  // Records that a fault has ended. `position` is its index in the list of the run's planned
+  // faults.
   void end_fault(size_t position, VirtualTime at);
-  // Adds a client's request. Requests must be added in the order in which they began.
+  // Records a client's request. Call this in the order in which the clients began their requests.
   void add_request(Request request) { requests_.push_back(std::move(request)); }
 
   const std::vector<Message>& messages() const { return messages_; }
@@ -177,16 +180,17 @@ class Story {
   // Returns the trace lines of the given events and of all events that led to them, in the order in
   // which the lines were written.
   std::vector<Line> past_of(const std::vector<uint64_t>& events) const;
-  // Returns the number of the last event that happened on this client at the time `at`, or 0 if
-  // there is none.
+  // Returns the number of the event that happened on this client exactly at the time `at`, or 0 if
+  // there is none. If there are several, returns the last one.
   uint64_t client_event_at(uint32_t client, VirtualTime at) const;
-  // Returns the numbers of the events that have a trace line about `who`. Besides the nodes and
-  // clients, this can be "fault" or "phase", for example.
+  // Returns the events that have a trace line about `who`, as a list of event numbers. `who` is the
+  // name of a node or a client, or a word such as "fault" or "phase".
   std::vector<uint64_t> events_about(std::string_view who) const;
-  // Returns the numbers of the events that have a trace line containing `text`.
+  // Finds the events that wrote a trace line containing `text`. Returns the number that identifies
+  // each of these events.
   std::vector<uint64_t> events_that_tell(std::string_view text) const;
-  // Returns the number of the last event on each endpoint (host or client), or 0 for an endpoint
-  // without events.
+  // Returns, for each host and each client, which event happened there last. Events are identified
+  // by their numbers, and 0 means that none has happened there.
   const std::vector<uint64_t>& last_events() const { return last_; }
   uint64_t event_count() const { return happened_.size(); }
 
@@ -208,24 +212,27 @@ class Story {
   const uint32_t host_count_;
   // All events so far. The event with number N is at position N - 1.
   std::vector<Happened> happened_;
-  // The number of the last event on each host, and then on each client. 0 if there was no event
-  // yet. The next event on the same host or client has this event as one of its causes.
+  // For each host and each client: the number of its last event, or 0 if it has had none. The hosts
+  // come first in the vector. An event is recorded as a cause of the next event on the same host or
+  // client.
   std::vector<uint64_t> last_;
   std::vector<Message> messages_;
   // For each host: the messages that have arrived, but that its node has not handled yet. They are
   // stored as positions in messages_.
   std::vector<std::vector<size_t>> unhandled_;
   std::vector<NodeState> node_states_;
-  // For each host: the position of its newest state in node_states_, or nullopt if none is recorded
-  // yet. see_host() uses it to skip states that have not changed.
+  // For each host: the position of its newest element in node_states_, or nullopt if it has none
+  // yet. see_host() compares the node's current state with that element, and records the state only
+  // if it has changed.
   std::vector<std::optional<size_t>> latest_state_;
   std::array<std::vector<Detail>, kTopicCount> details_;
-  // For each host and each Topic: the text that was last recorded.
+  // The last recorded description of each host, with one text per Topic, such as its open sessions.
+  // see_detail() uses it to skip texts that have not changed.
   std::vector<std::array<std::string, kTopicCount>> latest_details_;
   std::vector<FaultSpan> faults_;
   std::vector<LogEntry> log_entries_;
-  // For each host: the terms of its log entries when see_log() last ran, beginning with index 1.
-  // They show which entries have changed since then.
+  // For each host: the term of each log entry, from log index 1 on. The next call of see_log()
+  // compares the log with these terms to find out which entries have changed.
   std::vector<std::vector<Term>> log_terms_;
   std::vector<Request> requests_;
 };

@@ -20,7 +20,8 @@ std::unique_ptr<Cluster> make_cluster(const RunSpec& spec, const HostEnv& env, W
   return std::make_unique<ForeignCluster>(env, std::move(system), is_traced);
 }
 
-// Returns the ids of the nodes that must make progress at the end of the run.
+// Returns the ids of the nodes that the simulator repairs and reconnects at the end of the run.
+// These nodes must then show that they can commit entries again.
 std::vector<int64_t> nodes_to_heal(const RunSpec& spec) {
   const std::unique_ptr<System> system = make_system(spec.params);
   if (system == nullptr || !system->needs_all_nodes()) {
@@ -122,8 +123,8 @@ RunResult World::run() {
   return result();
 }
 
-// Switches the network and the hosts to the seed in RunSpec::redraw, so that the rest of the run
-// has different delays, losses and election timeouts.
+// Gives the network and the hosts a new random seed in the middle of the run. From here on, the run
+// has different delays, losses and election timeouts than it would have had with the old seed.
 void World::redraw() {
   is_redrawn_ = true;
   network_.set_seed(spec_.redraw->seed);
@@ -131,8 +132,8 @@ void World::redraw() {
 }
 
 // Handles one event. Returns false if the event was skipped, because it belongs to a timer that has
-// since been cancelled or set again. A skipped event is not counted, and does not change the hash
-// of the run.
+// since been cancelled or set again. A skipped event is left out of both the count and the hash of
+// the run's events.
 bool World::dispatch(const Event& event) {
   if (spec_.redraw && !is_redrawn_ && event.at >= spec_.redraw->from) redraw();
   switch (event.kind) {
@@ -271,8 +272,8 @@ void World::dispatch_to_host(const Event& event) {
   faults_.after_node_end(host, host.take_end());
 }
 
-// Called each time that a node has run. Lets the oracles check the node, counts its trace events,
-// and writes a line to the trace.
+// Called each time that a node has run. Runs the simulator's checks on the node, counts its trace
+// events, and writes a line to the trace.
 void World::after_step(Host& host) {
   cluster_->after_step(host);
   for (const Note& note : host.last_notes()) {
@@ -288,12 +289,12 @@ void World::after_step(Host& host) {
   narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
 }
 
-// Extends the time for faults and requests (the safety phase) if the clients have received almost
-// no answers, because the run would then prove nothing. Returns true if it has extended the phase.
-// This happens at most once.
+// Extends the safety phase, in which clients send requests and faults happen, if the clients have
+// received almost no answers. Such a run would prove nothing. Returns true if it has extended the
+// phase, which it does at most once.
 //
-// It applies only to runs that include a period without faults. Such a period should let the
-// clients get answers, but it can be too short if the network loses many messages.
+// Only runs that include a period without faults are extended. In these runs, the clients are meant
+// to get answers, but heavy message loss can make that period too short.
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;
@@ -309,8 +310,9 @@ bool World::extend_calm() {
   return true;
 }
 
-// Ends the safety phase, in which faults happen, and begins the liveness phase. The network becomes
-// reliable, and all nodes or a majority of them run again. These nodes must then make progress.
+// Ends the safety phase, in which faults happen, and begins the liveness phase, which checks that
+// the cluster recovers. The network becomes reliable, and the simulator makes sure that at least a
+// majority of the nodes is running. These nodes must then make progress.
 void World::begin_liveness() {
   const Host* leads = leader_of(hosts_);
   result_.safety_leader = leads == nullptr ? kNoNode : leads->id();
@@ -389,8 +391,9 @@ void World::fill_counts() {
 }
 
 RunResult World::result_of_failed_check(const std::string& message) {
-  // Two runs fail in the same way if they have the same `clause`. So use only the condition of the
-  // CHECK, without the line number, which changes whenever the file is edited.
+  // The simulator compares `clause` to decide whether two runs have failed in the same way. So put
+  // only the condition of the CHECK into it. Leave out the line number, which changes whenever the
+  // file is edited.
   std::string clause = message;
   const size_t begin = clause.find("CHECK(");
   const size_t end = clause.find(") failed");

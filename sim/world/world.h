@@ -38,10 +38,10 @@
 
 namespace tally::sim {
 
-// Everything that determines a run, and the options for recording it.
+// Everything that determines a simulated run, and the options for recording it.
 //
 // REQUIRES: params_error() and complete_plan() find no error in this RunSpec.
-// REQUIRES: `healed` contains only ids of existing nodes, and no id twice.
+// REQUIRES: the list `healed` below contains only ids of existing nodes, and no id twice.
 struct RunSpec {
   uint64_t seed = 0;
   Params params;
@@ -55,9 +55,9 @@ struct RunSpec {
   std::vector<NoiseEvent> noise;
   // The operations that the clients perform. If this is empty, they are chosen at random.
   std::vector<ClientOperation> operations;
-  // Switches the run to another seed at the time `from`. This changes the later delays and losses
-  // of messages, the delays of disks and the election timeouts. It does not change the faults or
-  // the requests of the clients.
+  // Switches the run to another seed at the time `from`, to see how else it could have continued.
+  // From then on, message delays, message losses, disk delays and election timeouts come from the
+  // new seed. The faults and the requests of the clients stay the same.
   struct Redraw {
     VirtualTime from;
     uint64_t seed = 0;
@@ -78,8 +78,8 @@ struct RunSpec {
   // If this is not null, the run regularly writes a hash of all its events so far to this file.
   // Comparing the files of two runs shows where the runs begin to differ.
   std::FILE* trail = nullptr;
-  // The range of events that the file `trail` shows in detail. Each event from trail_first to
-  // trail_last gets its own line, with the hash of the run so far and a description of the event.
+  // The events numbered trail_first to trail_last are written to the file `trail` in detail. Each
+  // gets its own line, with a description of the event and a hash of all events so far.
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
 };
@@ -93,8 +93,12 @@ struct RunResult {
   // - kUndecided: the checker of the clients' answers used up its budget before it had a result.
   enum class Verdict : uint8_t { kOk, kViolation, kVacuous, kUndecided };
   Verdict verdict = Verdict::kOk;
-  // The reason for the verdict kVacuous or kUndecided. If a scenario passed because it got the
-  // violation that it expected, this text describes the violation. Otherwise, it is empty.
+  // Explains the verdict in words:
+  // - For kVacuous: why the run proves nothing.
+  // - For kUndecided: why the checker has no result.
+  // - For a scenario that passed because it expected a violation: that violation.
+  //
+  // In all other cases, the text is empty.
   std::string reason;
   std::optional<Violation> violation;
   uint64_t seed = 0;
@@ -102,9 +106,9 @@ struct RunResult {
   // The value of the run's hash (`digest`) after every 64th event (Digest::kCheckpointInterval).
   // Comparing these values shows roughly where two runs begin to differ.
   std::vector<uint64_t> checkpoints;
-  // The low 16 bits of the run's hash (`digest`) after each event. Comparing these values shows at
-  // which event two runs begin to differ. One more value at the end covers the final state of the
-  // nodes.
+  // The low 16 bits of the run's hash (`digest`) after each event. Comparing the lists of two runs
+  // shows at which event the runs begin to differ. An extra value at the end is taken after the
+  // final state of the nodes was added to the hash.
   std::vector<uint16_t> marks;
   uint64_t event_count = 0;
   Duration sim_time{0};
@@ -125,9 +129,9 @@ struct RunResult {
   // The pairs of fault kinds that were active at the same time. They show which combinations of
   // faults the run has tested (see FaultRunner::coincided()).
   std::set<std::pair<FaultKind, FaultKind>> faults_coincided;
-  // How many faults of the plan had no effect. For example, a fault may have waited for a condition
-  // that never became true, or its target may already have been down. The count is complete when
-  // the time for faults is over.
+  // How many of the planned faults had no effect. For example, a fault may have waited for a
+  // condition that never became true, or its target may already have been down. The count is final
+  // only after the simulator has stopped injecting faults.
   uint64_t faults_idle = 0;
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
@@ -135,10 +139,12 @@ struct RunResult {
   uint64_t frames_corrupted = 0;
   // How the changes of the members have ended.
   MemberChanges member_changes;
-  // What was lost on the disks of all hosts in crashes and failed syncs.
+  // Statistics on the data that crashes and failed syncs have destroyed, summed over the disks of
+  // all hosts.
   DiskLosses disk_losses;
-  // True if the nodes made no progress at the end of the run, but Raft could not have elected a
-  // leader among them anyway. In this case, the lack of progress is not a violation.
+  // True if the nodes made no progress at the end of the run, but this is not a violation, because
+  // Raft could not have elected a leader anyway. For example, too many nodes may have had damaged
+  // logs, and so could not vote.
   bool liveness_excused = false;
   // The number of the event in which the first fault of the plan began, or 0 if none began.
   uint64_t first_fault_event = 0;
@@ -166,7 +172,7 @@ class World {
   // REQUIRES: RunSpec::explain is true.
   const Story& story() const { return *story_; }
   // Returns the result of a run that was aborted because a CHECK failed with this `message`. The
-  // result reports the failure as a violation, found by the oracle "check".
+  // result reports the failure as a violation of the rule named "check".
   RunResult result_of_failed_check(const std::string& message);
 
  private:
@@ -210,14 +216,15 @@ class World {
   RunResult result_;
 
   Phase phase_ = Phase::kSafety;
-  // True once the run has switched to its second random seed (see RunSpec::redraw).
+  // True once the run has switched to the seed in RunSpec::redraw. The switch gives the rest of the
+  // run different random delays, losses and election timeouts.
   bool is_redrawn_ = false;
   uint64_t event_count_ = 0;
   // The message that is being delivered. This is a member, and not a local variable, so that its
   // memory is used again for the next message.
   Packet arrived_;
-  // A description of the current event, which print_trail() may write to the file RunSpec::trail.
-  // Empty if there is no such file.
+  // A description of the current event. print_trail() writes it to the file RunSpec::trail if the
+  // user wants details of this event. Empty if RunSpec::trail is null.
   std::string described_;
 };
 

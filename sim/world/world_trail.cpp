@@ -70,8 +70,9 @@ std::string World::describe(const Event& event) const {
 }
 
 // Writes a hash of the run so far to the file RunSpec::trail, so that two runs can be compared.
-// Normally, only every 64th event gets a line ("trail EVENT DIGEST"). From RunSpec::trail_first to
-// trail_last, every event gets a line, which also describes the event.
+// Normally, only every 64th event gets a line, of the form "trail EVENT_NUMBER HASH". The events
+// with numbers from RunSpec::trail_first to trail_last all get a line, which also describes the
+// event.
 void World::print_trail() {
   if (described_.empty()) return;
   const std::string described = std::exchange(described_, "");

@@ -5,7 +5,8 @@ namespace tally::sim {
 
 // Decides the verdict on the run. Checks the answers that the clients received, and then whether
 // enough has happened for the run to prove anything. If there is already a violation, both checks
-// are skipped, but the clients' history is still completed for people to read.
+// are skipped. Even then, the function records the clients' operations, so that people can
+// investigate the failure.
 void World::judge() {
   clients_.finish();
   cluster_->finish_local_reads();

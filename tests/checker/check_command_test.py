@@ -45,8 +45,8 @@ def lines_of(operations):
 
 FINE = [add(1, 1, 0, 10, 1, 1), get(2, 1, 20, 30, 1)]
 STALE = [add(1, 1, 0, 10, 1, 1), get(2, 1, 20, 30, 0)]
-# A correct history with two unanswered increments, +1 and +7. The get returns 2, and the only
-# answered increment added 1. So the +1 was applied before the get, and the +7 was not.
+# A correct history with one answered increment (+1) and two unanswered ones (+1 and +7). The get
+# returns 2. So both increments of +1 were applied before the get, and the +7 was not.
 AMBIGUOUS = [add(1, 1, 0, 10, 1, 1), unknown(2, 1, 5, 1), unknown(3, 1, 5, 7),
              get(4, 1, 20, 30, 2)]
 
@@ -155,9 +155,9 @@ class Verdicts(unittest.TestCase):
         for counter_number in range(20 if os.environ.get("TALLY_SANITIZE") else 60):
             for exit_code, history in histories.items():
                 operations = both_signs if counter_number % 2 else AMBIGUOUS
-                # This history must be a violation. Put wrong answers into counter 17 and into later
-                # counters. The output must name counter 17, the first of them, however many threads
-                # the checker uses.
+                # Exit code 1 means a violation, so this history gets wrong answers for several
+                # counters, from number 17 (an arbitrary choice) onwards. The output must always
+                # name the first of them, however many threads the checker uses.
                 if exit_code == 1 and counter_number >= 17:
                     operations = STALE if counter_number % 3 else both_signs[:3]
                 if exit_code == 4 and counter_number % 5 == 3:
@@ -188,8 +188,9 @@ class Verdicts(unittest.TestCase):
 
     @unittest.skipIf(os.environ.get("TALLY_SANITIZE"), "a sanitizer needs its own address space")
     def test_memory_is_bounded_like_states(self):
-        # These histories would need more than a gigabyte of memory, long before the search reaches
-        # its limit of 50,000,000 states. So the memory limit must stop it.
+        # Checking these histories would take more than a gigabyte of memory, long before the
+        # checker reaches its limit of 50,000,000 states. So the checker must stop at the limit that
+        # --memory sets.
         for operations in (far_sums(30), far_sums(1000)):
             result = self.run_within_150_mb(operations, "--memory", "32")
             self.assertEqual(result.returncode, 4, result.stdout + result.stderr)
@@ -205,9 +206,9 @@ class Verdicts(unittest.TestCase):
 
     def test_every_unknown_says_why(self):
         chain = [unknown(10 * i + k, 1, 0, 2 ** k, upper=10**9) for i in range(9) for k in range(9)]
-        # Build a history that is too hard to check with a small budget. It has 30 increments that
-        # were rejected because the counter was too high. For each one, the checker must search for
-        # unanswered increments that could have raised the counter that far.
+        # Build a history that the checker cannot judge in a few search steps. It has 30 increments
+        # that were rejected because the counter was too high. For each one, the checker must search
+        # for unanswered increments that could have raised the counter that far.
         for j in range(30):
             chain += [operation(1000 + j, 1, 5, 10 + 2 * j, delta=10**9 - 400 - 37 * j, upper=10**9,
                                 status="rejected", reason="bounds"),
@@ -230,9 +231,9 @@ class Verdicts(unittest.TestCase):
         self.assertIn("18446744073709551615", result.stdout)
 
     def test_clock_error_widens_intervals(self):
-        # In the history STALE, a get that begins at time 20 misses an increment that returned at
-        # time 10. This is allowed only if the clocks may be wrong by 5 or more, because both times
-        # could then really be 15.
+        # In the history STALE, an increment returns at time 10, but a get that begins at time 20
+        # does not see it. This is allowed only if the two may have overlapped. That needs a clock
+        # error of at least 5, since 10 + 5 = 20 - 5.
         self.assertEqual(run(STALE, "--max-clock-error", "4").returncode, 1)
         self.assertEqual(run(STALE, "--max-clock-error", "5").returncode, 0)
 
@@ -325,8 +326,9 @@ class Refusals(unittest.TestCase):
         self.refused(bad_name, ":1: unknown field `x?[31m`")
 
     def test_the_first_of_several_is_named(self):
-        # Lines 2, 4 and 6 are wrong. The error message must name line 2, although the checker goes
-        # through the clients in order, and so finds client 1's error in line 6 first.
+        # Lines 2, 4 and 6 are wrong, and the error message must name the earliest, line 2. The
+        # checker finds line 6 first, because it begins with the lowest client number, and line 6
+        # belongs to client 1.
         lines = [add(9, 1, 0, 1, 1, 1), add(9, 1, 2, 3, 1, 2), add(8, 1, 0, 9, 1, 3),
                  add(8, 2, 5, 9, 1, 4), add(1, 1, 0, 1, 1, 5), add(1, 1, 2, 3, 1, 6)]
         self.refused(lines_of(lines) + "oops\n", "history.jsonl:2: client 9", "twice")

@@ -221,10 +221,10 @@ TEST(CheckerHandMade, MemoryRunsOutWithAReason) {
   }
 }
 
-// The history has 200 increments that were rejected because the counter was too high. The checker
-// must show that some of the 1200 unanswered increments could have raised it that far. To be fast,
-// it must do this only once, for the rejection that needs the highest value. That value explains
-// all the other rejections, too.
+// The history has 1200 unanswered increments. Another 200 were rejected because the counter was too
+// high. The checker must show that the unanswered increments could have raised the counter enough
+// to cause these rejections. To be fast, it must examine only the rejection that needs the highest
+// counter value, because that value explains all the other rejections, too.
 TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   History history;
   for (int64_t i = 0; i < 1200; ++i) {
@@ -249,13 +249,14 @@ TEST(CheckerHandMade, AViolationComesDownToWhatContradicts) {
   const CheckResult result = check_history(lost, {});
   EXPECT_EQ(result.culprits, (std::vector<size_t>{0, 1})) << result.reason;
   EXPECT_TRUE(result.culprits_contradict);
-  // Three increments by 1 all return 1. This would require two decrements between them, but there
-  // is only one. The checker must blame all three increments.
+  // Three increments by 1 all return 1. So the counter must have gone back to 0 twice, but there is
+  // only one decrement. The checker must report all three increments as the culprits.
   const History three = parse_history("+1->1 [0,1]; +1->1 [4,5]; -1->0 [2,9]; +1->1 [6,7]");
   EXPECT_EQ(check_history(three, {}).culprits, (std::vector<size_t>{0, 1, 3}));
   // The counter is 3 and its upper bound is 5, so it is wrong to reject an increment by 1. The
-  // checker blames this rejection. But the rejection is wrong only in combination with operations
-  // that are not blamed, so `culprits_contradict` must be false.
+  // checker blames this rejection. But the rejection alone is no contradiction: only the other
+  // operations, which are not blamed, show that the counter was 3. So `culprits_contradict` must be
+  // false.
   const History forced = parse_history("+3->3 [0,1]; rej+1<=5>=3 [5,6]; +2->5 [8,9]");
   const CheckResult late = check_history(forced, {});
   EXPECT_EQ(late.verdict, Verdict::kViolation);

@@ -1,5 +1,6 @@
-// Tests the file format of histories. A history that was written must be read back unchanged, and
-// the parser must reject a line that no client can have produced. The error names the line.
+// Tests the format of history files, which record the clients' operations and their results. A
+// history must be read back exactly as it was written. The parser must reject a line that no client
+// can have produced, and name this line in the error.
 #include "core/client/history.h"
 
 #include <gmock/gmock.h>

@@ -18,8 +18,8 @@ constexpr int64_t kMin = std::numeric_limits<int64_t>::min();
 constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
 
 // Decides by brute force whether the operations of one counter are linearizable, by trying every
-// order. To save time, it skips an order that begins with the same set of operations as an earlier
-// one, because the counter then has the same value.
+// order. To save time, it continues from each set of applied operations only once. For example, "A,
+// B" and "B, A" leave the counter at the same value, so what can follow them is the same.
 class CounterOracle {
  public:
   CounterOracle(std::vector<Operation> ops, const CheckOptions& options)
@@ -84,7 +84,8 @@ struct Shape {
   int64_t get_percent = 0;
   // The kind of bounds that increments have:
   // - 0: none
-  // - 1: all increments share one bound, on the side towards which the counter moves
+  // - 1: all increments share one bound: an upper one if they count up, a lower one if they count
+  //   down
   // - 2: all increments share a lower and an upper bound
   // - 3: each increment has its own bounds
   int64_t bounds = 0;
@@ -114,10 +115,10 @@ std::vector<int64_t> draw_deltas(TestRandom& random) {
   const size_t last = kDomains.size() - (random.chance(5) ? 1 : 2);
   std::vector<int64_t> deltas =
       kDomains[static_cast<size_t>(random.between(0, static_cast<int64_t>(last)))];
-  // The signs of the deltas:
-  // - 0 and 1: all deltas are positive
-  // - 2: all deltas are negative
-  // - 3: there are positive and negative deltas
+  // Choose at random whether the deltas are positive or negative:
+  // - In half of the cases (`signs` is 0 or 1), all are positive.
+  // - If `signs` is 2, all are negative.
+  // - If `signs` is 3, both kinds occur.
   const int64_t signs = random.between(0, 3);
   if (signs == 2) {
     for (int64_t& delta : deltas) delta = -delta;
@@ -130,9 +131,9 @@ std::vector<int64_t> draw_deltas(TestRandom& random) {
   return deltas;
 }
 
-// Chooses settings for a random history that resembles the simulator's histories. All increments
-// have the same sign and the same bound, and their sizes are multiples of each other, such as 1, 10
-// and 100.
+// Chooses settings for generating random operations that resemble those of the simulator's clients.
+// All increments have the same sign, and set the same limit on the counter's value. Each size of
+// increment is a multiple of the previous one, as in 1, 10 and 100.
 Shape draw_simulator_shape(TestRandom& random) {
   static const std::vector<std::vector<int64_t>> kChains = {{1, 10, 100}, {1, 2, 4}, {1, 3, 9},
                                                             {1, 10},      {2, 4, 8}, {5}};
@@ -197,8 +198,8 @@ Operation draw_operation(TestRandom& random, const Shape& shape, int64_t initial
   return op;
 }
 
-// Executes one operation on `value`, the true value of the counter, and records in `op` the answer
-// that the client would get.
+// Executes `op` on a counter whose current value is `value`, and updates `value`. Records in `op`
+// the answer that the client would get.
 void execute(TestRandom& random, Operation& op, int64_t& value) {
   const Wide sum = Wide{value} + op.delta;
   const bool admitted = sum >= op.lower.value_or(kMin) && sum <= op.upper.value_or(kMax);
@@ -289,8 +290,9 @@ TestCase make_small_case(uint64_t seed) {
   TestCase result;
   result.options.initial = draw_initial(random);
   if (random.chance(10)) result.options.max_clock_error_ns = random.between(1, 3);
-  // In half of the cases, let the checker follow only one or two possible orders at a time. It then
-  // often guesses wrong, so even small histories test its backtracking.
+  // In half of the cases, let the checker consider only one or two possible orderings of the
+  // operations at a time. It then often guesses wrong and must backtrack, so that even small test
+  // cases exercise the backtracking.
   if (random.chance(50)) result.options.beam_width = static_cast<size_t>(random.between(1, 2));
   const Shape shape = draw_shape(random, result.options.initial, random.chance(30));
   execute_all(random, shape, result);

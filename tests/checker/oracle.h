@@ -49,7 +49,8 @@ TestCase make_small_case(uint64_t seed);
 
 // Generates a random, linearizable history of `op_count` operations. If `like_simulator` is true,
 // it resembles the simulator's histories: all increments of a counter have the same sign and the
-// same bound, and their sizes are multiples of each other, such as 1, 10 and 100.
+// same limit for the counter's value. Also, each size of increment is a multiple of the next
+// smaller one, as in 1, 10 and 100.
 TestCase make_long_case(uint64_t seed, int64_t op_count, bool like_simulator);
 
 // Formats the history and its options as text, for the messages of failing tests.

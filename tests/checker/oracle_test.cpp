@@ -26,19 +26,20 @@ uint64_t history_count() {
   return text == nullptr ? 20'000 : std::strtoull(text, nullptr, 10);
 }
 
-// Returns true if the checker and the oracle reach the same verdict.
+// Returns true if the checker reaches the same verdict as oracle_accepts(), which tries every order
+// of the operations.
 bool agrees(const TestCase& small) {
   const CheckResult result = check_history(small.history, small.options);
   const bool accepted = oracle_accepts(small.history, small.options);
   return result.verdict == (accepted ? Verdict::kOk : Verdict::kViolation);
 }
 
-// Returns a copy of the history in which only the `culprits`, the operations that the checker
-// blames for a violation, keep their answers. If the checker is right, the copy is still a
+// Returns a copy of the history for testing `culprits`, the operations that the checker blames for
+// a violation. If the checker is right, their answers alone are enough to make the copy a
 // violation.
 //
-// All other increments that may have been applied get an unknown outcome. The remaining operations
-// are removed.
+// So only the culprits keep their answers. Other increments that may have changed the counter stay
+// in the copy, but with an unknown outcome. All remaining operations are removed.
 TestCase with_only_culprits(const TestCase& small, const std::vector<size_t>& culprits) {
   TestCase open = small;
   open.history.clear();
@@ -56,8 +57,9 @@ TestCase with_only_culprits(const TestCase& small, const std::vector<size_t>& cu
   return open;
 }
 
-// Shrinks a history for which the checker and the oracle disagree: removes as many operations as
-// possible while they still disagree. The shorter history is easier to debug.
+// Shrinks a history on which the checker disagrees with the brute-force reference checker. Removes
+// as many operations as possible without losing the disagreement. The shorter history is easier to
+// debug.
 TestCase shrink(TestCase small) {
   for (size_t i = 0; i < small.history.size();) {
     TestCase smaller = small;
@@ -127,8 +129,8 @@ TEST(CheckerOracle, AgreesOnSmallHistories) {
   // quarters of the random histories must be linearizable.
   EXPECT_GT(accepted_count, count / 4);
   EXPECT_LT(accepted_count, count / 4 * 3);
-  // For more than half of the violations, the checker must be able to name the operations that
-  // contradict each other.
+  // The checker cannot always name the operations that contradict each other. But it must do so for
+  // more than half of the histories that it rejects.
   EXPECT_GT(contradiction_count, (count - accepted_count) / 2);
   RecordProperty("accepted", std::to_string(accepted_count));
 }

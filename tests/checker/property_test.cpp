@@ -138,7 +138,8 @@ RC_GTEST_PROP(CheckerProperty, MergingTwoCountersIsJudgedAnew, ()) {
   RC_ASSERT(verdict_of(test) == (accepted ? Verdict::kOk : Verdict::kViolation));
 }
 
-// Counters are judged independently, no matter how their operations are interleaved in the history.
+// The checker's verdict on one counter does not depend on other counters, no matter how their
+// operations are interleaved in the history.
 RC_GTEST_PROP(CheckerProperty, CountersSideBySideAreJudgedOneByOne, ()) {
   TestCase test = any_case();
   TestCase other = any_case();
@@ -154,9 +155,10 @@ RC_GTEST_PROP(CheckerProperty, CountersSideBySideAreJudgedOneByOne, ()) {
   RC_ASSERT((verdict_of(test) == Verdict::kOk) == both_ok);
 }
 
-// The checker's result must not depend on the order in which it checks the counters, even if
-// several of them are violations or undecided. This test checks them in reverse order, without
-// stopping at the first violation.
+// The checker's result must not depend on the order in which it checks the counters. This holds
+// even if several counters have a violation, or are too hard to decide. The test compares the
+// normal result with that of checking all counters in reverse order, without stopping at the first
+// violation.
 RC_GTEST_PROP(CheckerProperty, TheOrderInWhichCountersAreJudgedChangesNothing, ()) {
   TestCase test = any_case();
   for (uint64_t i = 1; i <= 4; ++i) {
@@ -269,7 +271,8 @@ TEST(CheckerLongHistories, BothSignsFromLinesInNoOrder) {
 
 // The checker must accept a correct history even if it runs short of memory. This history has so
 // many possible orders that the search has to forget states that it has already visited. The test
-// then checks it again with only 6 MiB, which also leaves the search fewer points to backtrack to.
+// checks the history twice: with the default memory limit, and with only 6 MiB. With less memory,
+// the search also keeps fewer points to backtrack to.
 TEST(CheckerLongHistories, ManyOrdersToForget) {
   TestRandom random(7);
   History history;

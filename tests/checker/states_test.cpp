@@ -1,5 +1,6 @@
-// Tests how the checker's search avoids unnecessary states. Unnecessary states do not change any
-// verdict, but they make the search slower.
+// The checker searches for an order of the operations that explains all answers. These tests check
+// that the search skips unnecessary steps. Such steps do not change any verdict, but they make the
+// search slower.
 #include "sim/checker/states.h"
 
 #include <gtest/gtest.h>
@@ -7,11 +8,11 @@
 namespace tally::sim::checker {
 namespace {
 
-// Returns three increments:
-// - an answered one, which took the counter from 0 to 5,
-// - +1 and -1, both with an unknown outcome.
+// Returns a history of three increments:
+// - +5, which is known to have taken the counter from 0 to 5,
+// - +1 and -1, which may or may not have been executed.
 //
-// The search gains nothing by applying both +1 and -1, because they cancel each other out.
+// Applying both +1 and -1 is a useless detour for the checker, because they cancel each other out.
 CounterOps ops_with_a_detour() {
   CounterOps ops;
   ops.completed.push_back({.pre = 0, .post = 5, .invoke = 0, .ret = 10, .index = 0});
@@ -22,8 +23,8 @@ CounterOps ops_with_a_detour() {
   return ops;
 }
 
-// Removes the first `first` search states from `layer`. This moves the remaining states, so the
-// hash table that points to them is emptied, too.
+// Removes all search states before the index `first` from `layer`. Also empties the layer's hash
+// table, which would otherwise point to the old positions of the remaining states.
 void keep_from(Layer& layer, size_t first, size_t class_count) {
   layer.states.erase(layer.states.begin(), layer.states.begin() + static_cast<ptrdiff_t>(first));
   layer.used.erase(layer.used.begin(),
@@ -38,8 +39,8 @@ class CheckerStates : public testing::Test {
   void SetUp() override {
     next_.clear();
     space_.make_start(direct_);
-    // Build the search state in which the unanswered increments +1 and -1 have both been applied,
-    // so that the counter is back at 0.
+    // Let the checker's search apply both unanswered increments, +1 and -1, so that the counter is
+    // back at 0. Keep the resulting state in detour_.
     detour_ = direct_;
     space_.expand_closure(detour_, 0);
     keep_from(detour_, 1, kClassCount);
@@ -82,10 +83,9 @@ TEST_F(CheckerStates, VariantsBeyondTheLimitAreDropped) {
 }
 
 // Returns four increments of a counter that starts at 0:
-// - an answered one, which took the counter from 3 to 5,
-// - three unanswered increments by 1, which are all needed to get the counter to 3.
-//
-// The last increment by 1 is invoked at the time `last_invoke`.
+// - Three unanswered increments by 1. The third is invoked at the time `last_invoke`.
+// - One answered increment, which took the counter from 3 to 5. It is possible only if the other
+//   three took effect before it.
 CounterOps ops_behind_three(int64_t last_invoke) {
   CounterOps ops;
   ops.completed.push_back({.pre = 3, .post = 5, .invoke = 0, .ret = 10, .index = 0});
@@ -99,8 +99,9 @@ CounterOps ops_behind_three(int64_t last_invoke) {
   return ops;
 }
 
-// Runs one step of the checker's search on the increments from ops_behind_three(). Returns 1 if the
-// search finds a valid order for them, and 0 if it does not.
+// Runs one step of the checker's search on four increments: three by 1 that have no answer, and one
+// that took the counter from 3 to 5. The last increment by 1 is invoked at the time `last_invoke`.
+// Returns 1 if the search finds a valid order for them, and 0 if it does not.
 size_t several_lead_up(int64_t last_invoke) {
   const CounterOps ops = ops_behind_three(last_invoke);
   const CheckOptions options;
@@ -111,8 +112,8 @@ size_t several_lead_up(int64_t last_invoke) {
   next.clear();
   space.make_start(start);
   space.expand_directed(start, 0, false, next);
-  // Three increments by 1 are needed to get the counter from 0 to 3. The call above was allowed to
-  // apply only one (`several` is false), so it finds nothing.
+  // Three increments by 1 are needed to get the counter from 0 to 3. With the argument `false`,
+  // expand_directed() may apply only one of them, so it finds no next state.
   EXPECT_TRUE(next.states.empty());
   space.expand_directed(start, 0, true, next);
   for (const State& state : next.states) {
@@ -124,8 +125,8 @@ size_t several_lead_up(int64_t last_invoke) {
 
 TEST(CheckerDirectedSteps, EqualOnesAreUsedTogether) {
   EXPECT_EQ(several_lead_up(0), 1u);
-  // The increment from 3 to 5 returns at time 10. The three increments by 1 must come before it, so
-  // the last of them may be invoked at time 10, but no later.
+  // The increment from 3 to 5 is answered at time 10. By then, the three increments by 1 must have
+  // raised the counter to 3. So the last of them may begin at time 10, but no later.
   EXPECT_EQ(several_lead_up(10), 1u);
   EXPECT_EQ(several_lead_up(11), 0u);
 }

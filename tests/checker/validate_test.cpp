@@ -52,7 +52,8 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) is open");
   // A client's operations must not overlap. Operation 0 begins at time 0 and never ends, so
-  // operation 1 is valid only if it is already over at time 0.
+  // operation 1 must come before it. This is possible if operation 1 both begins and ends at time
+  // 0.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");
@@ -98,8 +99,8 @@ class VerifyLinearization : public testing::Test {
   // - 0: an increment that returns 1
   // - 1: a later get that returns 1
   // - 2: an increment with an unknown outcome
-  // - 3: an increment that is rejected because of its upper bound 1
-  // - 4: a failed increment
+  // - 3: an increment that is rejected because it would exceed its upper bound 1
+  // - 4: an increment that failed, and so was never applied
   History history_ = [] {
     History history = {add(1, 1, 1, 1, 0, 5), add(1, 2, 0, 1, 6, 9), add(2, 1, 1, 0, 0, 9),
                        add(3, 1, 1, 0, 4, 9), add(4, 1, 1, 0, 4, 9)};
@@ -134,8 +135,8 @@ TEST_F(VerifyLinearization, RefusesEverythingElse) {
 }
 
 TEST_F(VerifyLinearization, RefusalsHaveTheirTimeToo) {
-  // The rejected increment returns at exactly the time at which the get is invoked. So the two
-  // operations count as concurrent, and the get may take effect first.
+  // The rejected increment ends at exactly the time at which the read begins. So the two operations
+  // count as concurrent, and the read may take effect first.
   history_[3].return_ns = 6;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
   history_[3].return_ns = 5;
@@ -147,9 +148,9 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
   // verify_linearization() requires each counter's operations to be listed together, because it
-  // starts from 0 whenever the counter changes. This order increments counter A, switches to
-  // counter B, and then reads 0 from A. It must be rejected, or the wrong answer 0 would look
-  // correct.
+  // starts from 0 whenever the list moves on to a different counter. The list below increments
+  // counter A, moves on to counter B, and then reads 0 from A. It must be rejected, or the wrong
+  // answer 0 would look correct.
   history_[1].value = 0;
   expect_wrong({0, 3, 1}, "do not stand together");
 }

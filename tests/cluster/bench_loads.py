@@ -70,8 +70,8 @@ class RedisBenchmark:
         self.is_write = what == "incr"
         self.connections = connections
         self.pipeline = pipeline
-        # How many requests per second each system has executed in the last run. The length of the
-        # next run is computed from this.
+        # For each benchmarked system, by name: the requests per second in its last run. This rate
+        # determines how many requests its next run sends.
         self.rates = {}
 
     def prepare(self, name, port):
@@ -84,8 +84,8 @@ class RedisBenchmark:
         return done
 
     def run(self, port, count):
-        # redis-benchmark rounds the number of requests up to a multiple of `step`. Choose such a
-        # multiple, so that the number is exact.
+        # redis-benchmark always sends a multiple of connections * pipeline requests. Round `count`
+        # to such a multiple, so that exactly `count` requests are sent.
         step = self.connections * self.pipeline
         count = max(1, round(count / step)) * step
         before = int(ask_redis(port, "GET", REDIS_KEY) or 0)

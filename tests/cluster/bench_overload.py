@@ -42,11 +42,11 @@ SNAPSHOT_SECONDS = 1
 NOT_APPLIED = ("-TRYAGAIN NOT_APPLIED", "-CLUSTERDOWN NOT_APPLIED")
 SUSTAINED_SECONDS = 3
 # The load that overloads a node through Tally's own protocol: 256 clients with 64 requests in
-# flight each. That is more than WAITING_MAX requests. Half as many clients do not overload the
-# node.
+# flight each. That is more than the WAITING_MAX requests that may wait in a node. Half as many
+# clients do not overload the node.
 NATIVE_CLIENTS, NATIVE_PIPELINE = 256, 64
-# The number of Redis clients that overloads a node, and a number that it can still handle. Each
-# client sends crowd.BATCH requests at a time.
+# REDIS_CLIENTS clients are enough to overload a node, whereas it can keep up with
+# REDIS_SUSTAINED_CLIENTS. Each client sends crowd.BATCH requests at a time.
 REDIS_CLIENTS, REDIS_SUSTAINED_CLIENTS = 1000, 128
 IDLE, BUSY = 10_000, 1000
 IDLE_BYTES, BUSY_RATIO = 2048, 0.7
@@ -137,11 +137,13 @@ class Crowd:
     trouble: str  # the reason if there are fewer connections than planned, or ""
     idle_bytes: float  # the node's memory for each idle Redis connection
     native_bytes: float  # the node's memory for each idle connection in Tally's protocol
-    # How much the idle connections slow down the busy ones, with one ratio for each round. For
-    # example, 0.9 means that the throughput fell to 90 % of what it was without idle connections.
+    # The throughput with idle connections, divided by the throughput without them. For example, 0.9
+    # means that the idle connections cost 10 %. There is one ratio for each repetition of the
+    # measurement.
     ratios: list
-    # Like `ratios`, but measured with Tally's own protocol instead of the Redis protocol. Empty if
-    # this was not measured.
+    # For each round: the throughput with idle connections, divided by the throughput without them,
+    # when the clients use Tally's own protocol instead of the Redis protocol. Empty if this was not
+    # measured.
     native_ratios: list
     slow: crowd.CutOff
     slow_bound: int  # how much memory a node may use because of slow readers
@@ -190,8 +192,8 @@ def slow_readers(tally, binaries):
     hello, question = crowd.native_words(binaries / "tallyctl", tally.leader)
     before = crowd.resident_bytes(pid)
     # Give the counter a 19-digit value, so that the answers are long and fill the buffers sooner.
-    # Most clients send GET rather than INCR, because a growing log would hide how much memory the
-    # answers need.
+    # Most clients send GET rather than INCR. Increments would make the log grow, and the log's
+    # memory would be hard to tell apart from the memory for the answers.
     ask_redis(port, "INCRBY", "slow", str(SLOW_BEGINS))
     with contextlib.ExitStack() as stack:
         readers = [stack.enter_context(crowd.SlowReaders(*each)) for each in (
@@ -322,6 +324,6 @@ def measure_all(binaries, home, seconds, rounds, overload_seconds, say):
     if shutil.which("redis-benchmark"):
         say("connections")
         with cluster() as tally:
-            # Use at least three rounds, because the speed of the machine may vary, so a single
-            # ratio would not be reliable.
+            # Each round compares the throughput with and without idle connections. Use at least
+            # three rounds, because the speed of the machine may vary during a single one.
             yield connections(tally, binaries, seconds, max(3, rounds), max(3, rounds))

@@ -21,8 +21,8 @@ class Goal:
     line `row`.
     """
     row: tuple  # the pair (load, system)
-    # figure(results, round) computes the value of this figure for one round of the benchmark. It
-    # raises KeyError if a measurement that it needs is missing.
+    # A function that takes (results, round), and returns the number to report for that round of the
+    # benchmark. It raises KeyError if a measurement that it needs is missing.
     figure: Callable
     unit: str
     sign: str = ""  # ">=" or "<="; "" if there is no goal
@@ -73,7 +73,8 @@ def table(rows, results, goals):
         compared = [goal.cells(results, len(runs)) for goal in goals if goal.row == row]
         compared = [cells for cells in compared if cells] or [("", "")]
         begin = measured(row, runs)
-        # Leave out the load's name if the line above already shows it.
+        # The first column names the workload. Leave it empty if the row above has the same
+        # workload.
         if row[0] == load:
             begin = ("",) + begin[1:]
         load = row[0]

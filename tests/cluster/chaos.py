@@ -263,7 +263,8 @@ class Chaos:
             raise Failure(f"the history ({kept}): {done.stdout}{done.stderr}")
 
 
-# With these options, the segments of the log are small. So a small disk becomes full soon.
+# With these options, the files of the log are small. A node then often needs room for a new file,
+# so it soon notices a full disk.
 CONFIG = """segment_bytes: 262144
 kept_log_bytes: 1000000
 snapshot_log_bytes: 1000000
@@ -298,8 +299,8 @@ def main():
     parser.add_argument("--clients", type=int, default=16)
     parser.add_argument("--rate", type=int, default=2000)
     arguments = parser.parse_args()
-    # Some faults need a private network namespace. To enter one, permitted() may restart this
-    # program.
+    # Find out which faults are possible on this machine. Some need a private network namespace, so
+    # this call may restart the program inside one.
     options = permitted()
     try:
         with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:

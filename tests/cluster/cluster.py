@@ -107,8 +107,8 @@ class Cluster:
         self.flags = list(flags)
         # The directory with the certificates of all nodes and of an administrator, or None.
         self.tls = tls
-        # Words that are put in front of each node's command line, such as ("prlimit",
-        # "--nofile=332") to limit its open files.
+        # A command that wraps each node's command line. For example, ("prlimit", "--nofile=332")
+        # starts the node with a limit on its open files.
         self.entry = list(entry)
         self.forgetful = forgetful  # the library that simulates power losses, or None
         self.environment = dict(os.environ, **(environment or {}))
@@ -125,8 +125,8 @@ class Cluster:
         self.control_port = ports[3 * nodes]
         self.links = dict(zip(pairs, ports[3 * nodes + 1:]))
         self.processes = {}
-        # For each node: the length of its text log when the node was last started. It shows whether
-        # the current process has printed anything yet.
+        # For each node: the length of its log file just before its latest start. If the file is
+        # longer now, the current process has printed something.
         self.log_began = {}
         self.proxy_process = None
 
@@ -262,8 +262,8 @@ class Cluster:
         process = self.processes.pop(node)
         process.terminate()
         code = process.wait(timeout=20)
-        # A node that has not printed anything yet may not have installed its signal handlers. In
-        # this case, SIGTERM ends the process directly, and the exit code is different.
+        # The exit code is normally 0. But a node that has not printed anything yet may not have
+        # installed its signal handlers. SIGTERM then kills it, and the code is -SIGTERM.
         silent = len(self.log(node)) == self.log_began.get(node, 0)
         expect(code == 0 or (code == -signal.SIGTERM and silent),
                f"node {node}, told to stop, ended with {code}")

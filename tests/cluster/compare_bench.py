@@ -45,8 +45,10 @@ def median_interval(values):
     """
     ordered = sorted(values)
     count = len(ordered)
-    # The number of values below the true median is like the number of heads in `count` coin tosses.
-    # Its standard deviation is sqrt(count) / 2, and 1.96 standard deviations give 95 % confidence.
+    # `margin` says how many list positions the interval extends to each side of the middle. Each
+    # value lies below the true median with probability 1/2, like a coin toss. So the number of such
+    # values has the standard deviation sqrt(count) / 2. 95 % confidence needs 1.96 standard
+    # deviations.
     margin = 1.96 * math.sqrt(count) / 2
     low = max(0, math.floor(count / 2 - margin))
     high = min(count - 1, math.ceil(count / 2 + margin))

@@ -15,8 +15,8 @@ import time
 
 from cluster import Failure, expect
 
-# How many files a node must be allowed to open to serve 11,000 Redis connections. The number is so
-# high because a node gives at most half of its files to Redis clients.
+# The limit on open files that a node needs for 11,000 Redis connections. It is so high because a
+# node uses at most half of its file descriptors for Redis clients.
 FILES = 32_768
 BATCH = 63  # how many increments a client sends at once
 
@@ -128,8 +128,8 @@ class SlowReaders:
     def __init__(self, port, count, question, greeting=b""):
         self.question = question * max(1, 16_384 // len(question))
         self.taken_at = {}  # when the node last accepted data, by connection
-        # The longest time, in seconds, from when the node stopped reading a client's requests until
-        # it disconnected that client.
+        # The node first stops reading from such a client, and later disconnects it. This is the
+        # longest time between the two, in seconds.
         self.stalled = 0
         for _ in range(count):
             connection = connect(port, small=True)
@@ -163,8 +163,8 @@ class SlowReaders:
 class CutOff:
     """What happened to the clients that never read, and to another client at the same time."""
     left: int  # clients that were not disconnected in time
-    # The longest time, in seconds, from when the node stopped reading a client's requests until it
-    # disconnected that client.
+    # The longest time, in seconds, for which a client stayed connected after the node had stopped
+    # reading its requests.
     stalled: float
     served: int  # how many increments of another, normal client were answered
     longest: float  # the longest latency of these increments, in seconds

@@ -52,10 +52,11 @@ def connections(binaries):
         leader = cluster.wait_leader()
         term = newest_term(cluster)
         followers = [node for node in cluster.ids if node != leader]
-        # Each round breaks at least four connections: one in each direction between the leader and
-        # each of the two followers.
+        # Divide by 4, because each pass of the loop breaks at least four connections: one in each
+        # direction between the leader and each of the two followers.
         for _ in range(BROKEN_COUNT // 4):
-            # These reads succeed only after both followers have connected again.
+            # Wait until both followers have reconnected to the leader. A read at a follower
+            # succeeds only then.
             for follower in followers:
                 cluster.ctl("get", "hits", "--node", str(follower))
             for follower in followers:

@@ -147,8 +147,9 @@ def test_leaders_are_spread_and_their_heartbeats_travel_together():
                  "heartbeats")
         writes = cluster.metric("tally_socket_writes_total") - writes
         messages = cluster.metric("tally_sent_messages_total") - messages
-        # Each node leads four groups, so one write to a socket should carry four heartbeats or four
-        # answers to heartbeats.
+        # Each node leads four Raft groups, which share their connections. So one write to a socket
+        # should carry four heartbeats, or four answers to them. To leave a margin, require only an
+        # average above three.
         expect(messages > 3 * writes, f"{messages} messages in {writes} writes")
 
 
@@ -197,7 +198,8 @@ def test_a_running_cluster_gets_a_second_group():
             cluster.start(node)
             cluster.wait_value("counter", node, 5)
         expect(cluster.say("other", "inc", "hits") == "1", "the new group counts")
-        # Restart node 1 with only the group "counter" again. It must still find that group's data.
+        # Go back to a single group: restart node 1 with only the group "counter". The node must
+        # still find that group's data.
         cluster.groups = "counter"
         cluster.stop(1)
         cluster.start(1)

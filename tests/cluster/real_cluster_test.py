@@ -134,9 +134,9 @@ def test_a_key_counts_once():
         said = json.loads(cluster.ctl("--json", *outcome, "order-4712", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
 
-        # With `--for 1s`, the cluster forgets the idempotency key after two seconds. It then no
-        # longer knows that the increment was applied. `tallyctl outcome` must report "unknown", and
-        # not "never applied".
+        # With `--for 1s`, the idempotency key expires after one second, and is forgotten after
+        # another second. The cluster then no longer knows that the increment was applied. `tallyctl
+        # outcome` must report "unknown", and not "never applied".
         cluster.ctl("inc", "other", "--once", "short", "--for", "1s")
         time.sleep(2.5)
         said = cluster.ctl("outcome", "other", "--once", "short", code=4).stdout
@@ -212,8 +212,8 @@ def test_leadership_moves():
         expect(f"node {gone} does not answer the leader" in refused.stderr, refused.stderr)
         expect(cluster.ctl("inc", "hits").stdout == "4\n", "and takes increments again")
 
-        # The last running node cannot transfer its leadership to anybody. It must stop
-        # nevertheless.
+        # A leader that is told to shut down first tries to hand leadership over. Here, no other
+        # node is running, so this fails. The leader must still shut down.
         other = next(node for node in cluster.ids if node not in (gone, leader))
         cluster.kill(other)
         cluster.stop(leader)
@@ -268,7 +268,8 @@ def test_members_change_while_the_cluster_counts():
             said = cluster.ctl("members", "replace", str(dead), f"4={cluster.address(4)}").stdout
             expect("4: a majority is 2" in said, said)
 
-            # The dead node comes back as a new node, with an empty disk and the same number.
+            # The number of the dead node can be used again: add a node with this number and an
+            # empty disk to the group.
             cluster.join(dead)
             said = cluster.ctl("members", "add", f"{dead}={cluster.address(dead)}", "--learner")
             expect(f"node {dead} is a learner" in said.stdout, said.stdout)
@@ -347,9 +348,9 @@ def test_a_node_that_was_down_meets_new_members():
 
 
 def test_a_node_catches_up_through_old_lists_of_members():
-    # Node 3 is down while nodes 4 and 5 join the group. It then gets the missing log entries from
-    # the new leader, node 5. On the way, it reads an old list of members that does not contain node
-    # 5. It must not disconnect from its leader because of this list.
+    # Node 3 is down while nodes 4 and 5 join the group. Then node 3 restarts, and the new leader,
+    # node 5, sends it the missing log entries. One of these entries is an old list of members
+    # without node 5. This list must not make node 3 disconnect from its leader.
     with Cluster(BIN, nodes=5, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
@@ -357,8 +358,9 @@ def test_a_node_catches_up_through_old_lists_of_members():
         for node in (4, 5):
             cluster.join(node)
             cluster.ctl("members", "add", f"{node}={cluster.address(node)}")
-            # Write 700 log entries after adding each node, so that the two additions are far apart
-            # in the log. With a single client, each increment gets its own entry.
+            # Write 700 log entries after adding each node, so that node 3 does not receive both
+            # additions in the same message. With a single client, each increment gets its own
+            # entry.
             cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.ctl("transfer", "5")
         cluster.start(3)
@@ -367,8 +369,9 @@ def test_a_node_catches_up_through_old_lists_of_members():
 
 def test_a_new_node_catches_up_although_all_earlier_members_have_left():
     # The group has a single member, which is replaced three times: node 1 by node 2, then by node
-    # 3, and finally by node 4. Node 4 gets the log from node 3. It must keep accepting entries from
-    # node 3, although the early entries do not list node 3 as a member.
+    # 3, and finally by node 4. Node 4 copies the log from node 3. Partway through, its copy lists
+    # only the earlier members, so node 3 looks like an outsider. Node 4 must still accept the
+    # remaining entries from node 3.
     with Cluster(BIN, nodes=4, flags=FAST, starts=1) as cluster:
         cluster.wait_leader()
         for node in (2, 3, 4):
@@ -395,14 +398,15 @@ def test_a_removed_node_is_not_new_after_a_restart():
 
 def test_a_paused_node_meets_new_members():
     # While node 3 is paused, node 4 joins the group and becomes the leader. When node 3 resumes, it
-    # must accept the new leader, although its log does not mention node 4. Unlike after a restart,
-    # its old connections are still open.
+    # must accept the new leader, although its own log does not mention node 4. The pause makes this
+    # a different case from a restart, because node 3 keeps its old connections.
     with Cluster(BIN, nodes=4, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
         cluster.pause(3)
-        # Node 3 must not receive the entry that adds node 4. So first write 700 other entries. Node
-        # 3 acknowledges none of them, which makes the leader stop sending to it.
+        # Node 3 must not receive the entry that adds node 4. So first write 700 other entries,
+        # which the paused node 3 cannot acknowledge. With so many entries unacknowledged, the
+        # leader sends it no more.
         cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.join(4)
         cluster.ctl("members", "add", f"4={cluster.address(4)}")
@@ -415,8 +419,8 @@ def test_a_new_disk_gets_no_vote_from_a_stranger():
     # Two nodes without data must not elect a leader, because committed data would be lost:
     # 1. Nodes 1 and 2 commit an increment. Node 3 has never run.
     # 2. Node 1 stops. Node 2 loses its disk and comes back empty.
-    # 3. Node 3 starts. It has never met the old node 2, but it must still not accept the empty node
-    #    in its place.
+    # 3. Node 3 starts. It has never met the old node 2. Even so, it must not mistake the empty node
+    #    for the old one and elect a leader with it.
     with Cluster(BIN, flags=FAST) as cluster:
         for node in cluster.ids:
             cluster.kill(node)
@@ -525,7 +529,8 @@ def test_members_changes_are_refused_with_a_reason():
         expect("node" in said, said)
         expect("not a member" in cluster.ctl("members", "promote", "9", code=2).stderr, "promote 9")
         # Node 4 starts with a wrong list of peers, which contains only itself. So it would refuse
-        # the leader, and could never get the log. The command must not add such a node.
+        # the leader, and could never get the log. `tallyctl members add` must refuse to add such a
+        # node.
         peers_of = cluster.peers
         cluster.peers = lambda node=None: new if node == 4 else peers_of(node)
         cluster.join(4)
@@ -538,8 +543,8 @@ def test_members_changes_are_refused_with_a_reason():
         expect("voters 1, 2, 3, 4: a majority is 3, so 1 of them may fail" in plan, plan)
         expect(len(cluster.ctl("members").stdout.splitlines()) == 3, "a plan changes nothing")
         # Kill one follower, and try to remove the other one. The leader must refuse, because the
-        # remaining group would have no working majority. --plan must predict this refusal right
-        # after the kill, without waiting for a timeout.
+        # remaining group would have no working majority. A dry run with --plan must predict this
+        # refusal right after the kill, without waiting for a timeout.
         down, up = (node for node in (1, 2, 3) if node != leader)
         cluster.kill(down)
         began = time.monotonic()
@@ -553,8 +558,9 @@ def test_members_changes_are_refused_with_a_reason():
         expect("could not go on" in said and f"node {down}" in said, said)
         said = cluster.ctl("members", "replace", str(up), new, code=3).stderr
         expect(f"Did you mean to replace node {down}?" in said, said)
-        # Start a new node with the id of the dead one, and plan to replace the dead node by it. All
-        # members would then be running, so --plan must say that one node may fail.
+        # Start the dead node again with an empty data directory, so that it is a new node with the
+        # old id. Then plan to replace the dead node by this new one. All three members would then
+        # be running, so --plan must say that the group can survive one failure.
         shutil.rmtree(cluster.data(down))
         cluster.join(down)
         plan = cluster.ctl("--json", "members", "replace", str(down),
@@ -574,9 +580,10 @@ def test_nodes_are_updated_one_after_the_other():
     def versions(cluster):
         return [(node.get("version"), node.get("group_version")) for node in cluster.status()]
 
-    # Update the nodes one by one from version 11 of the protocol to version 12, which adds message
-    # fields such as the priority. Old and new nodes must understand each other meanwhile. The
-    # version that the group uses, group_version, must stay at 11 until all nodes are updated.
+    # Update the nodes one by one from version 11 of the protocol to version 12. Old and new nodes
+    # must understand each other meanwhile, although version 12 has new message fields, such as a
+    # node's --priority. The group as a whole must use version 11 (see group_version) until all
+    # nodes are updated.
     now = 11
     with Cluster(BIN, flags=(*FAST, "--priority", "3"),
                  environment={"TALLY_WIRE_VERSION": str(now)}) as cluster:
@@ -650,9 +657,9 @@ def test_a_lost_majority_is_overcome():
         cluster.start(1)
         expect(cluster.ctl("inc", "hits", peers=one).stdout == "7\n", "the group counts")
 
-        # Nodes 2 and 3 come back with their old data, after node 1 has continued the group without
-        # them. They must refuse to run. Together, they are a majority of the old group, and could
-        # otherwise elect a second leader.
+        # `unsafe-recover` has removed nodes 2 and 3 from the group. They now come back with their
+        # old data, and must refuse to run. Otherwise they could elect a second leader, because
+        # together they are a majority of the old group.
         for node in (2, 3):
             cluster.start(node)
         for node in (2, 3):
@@ -672,8 +679,8 @@ def test_one_node_alone():
         cluster.wait_leader()
         for value in ("1\n", "2\n"):
             expect(cluster.ctl("inc", "hits").stdout == value, "one node is a quorum of one")
-            # Send nothing to the node for a while. Afterwards, it must still answer the next
-            # request.
+            # Leave the node idle for a while. The next iteration of the loop then checks that a
+            # node without any peers still answers after such a pause.
             time.sleep(2.5)
         cluster.stop(1)
         cluster.start(1)
@@ -822,21 +829,22 @@ def test_a_full_disk_frees_what_it_can():
         print(f"NOT RUN test_a_full_disk_frees_what_it_can: {why_not}")
         return
     with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:
-        # Use small log files (segments), and leave all other settings at their defaults. In
-        # particular, the node still keeps up to 16 MiB of log entries that a snapshot already
-        # covers (kept_log_bytes).
+        # Use small log files (segments), and leave all other settings at their defaults. By
+        # default, the node keeps up to 16 MiB of log entries that a snapshot already covers
+        # (kept_log_bytes). When its disk is full, it must delete these entries anyway to make room.
         config.write("segment_bytes: 1048576")
         config.flush()
         flags = (*FAST, "--config", config.name)
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
-            # Write several log files, which the node can later delete to make room. They must add
-            # up to more than the file system's reserve for root. The test fills that reserve too,
-            # because it runs as root.
+            # Write several log files, which the node can later delete to make room. They must be
+            # larger in total than the space that the file system reserves for root. The test runs
+            # as root, so it fills this reserve too, and the node sees no free space until the whole
+            # reserve is free again.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
-            # Wait until the node has finished preparing its next log file, wal-*.new. If the disk
-            # became full before that, the node would free the space of the unfinished file, and the
-            # disk would have room again.
+            # Before filling the disk, wait until the node has finished preparing its next log file,
+            # wal-*.new. Otherwise, the node would fail to finish this file and give its space back,
+            # so the disk would not stay full.
             while list(cluster.data(1).glob("wal-*.new")):
                 cluster.ctl("bench", "--clients", "1", "--operations", "500")
             filler = cluster.disks[1].fill()
@@ -856,8 +864,9 @@ def test_a_full_disk_frees_what_it_can():
             expect(code == 503 and words in text, f"{code} {text}")
             refused = cluster.ctl("--timeout-ms", "1000", "inc", "hits", code=3).stderr
             expect("disk_full" in refused, refused)
-            # The test has filled the disk with a large file. Make this file smaller, so that there
-            # is enough room for a snapshot, but not for a new log segment.
+            # Free 300 KiB of the file that fills the disk. This is enough for a snapshot, but not
+            # for a new log file. So the node can continue only if it takes a snapshot and then
+            # deletes its old log files.
             os.truncate(filler, filler.stat().st_size - (300 << 10))
             until = time.monotonic() + 30
             while "the disk has room again" not in cluster.log(1):
@@ -1021,14 +1030,15 @@ def test_the_file_node_and_the_log_are_of_one_directory():
         flipped = text[:peer.start(1)] + str((int(peer[1]) + 1) % 10) + text[peer.end(1):]
         (data / "NODE").write_text(flipped)
         refused("NODE: damaged, its checksum does not fit", "Bring it back from any copy")
-        # Try to make the node believe that it has never run: delete its log, and remove the line
-        # `batch` from the file NODE, which shows that a log existed. The node must notice that the
-        # checksum of NODE is now wrong.
+        # Try to make the node believe that it has never run. The line `batch` in the file NODE
+        # shows that a log existed, so remove both this line and the log. The node must notice that
+        # the checksum of NODE is now wrong.
         (data / "NODE").write_text(re.sub(r"^batch: \d+\n", "", text, flags=re.MULTILINE))
         for file in data.glob("wal-*"):
             file.unlink()
         refused("NODE: damaged, its checksum does not fit")
-        # Combine this node's log with the file NODE from a node of another cluster.
+        # Replace this node's identity file, NODE, with one from another cluster. The node must
+        # notice that the file does not belong to its log, and refuse to start.
         with Cluster(BIN, flags=FAST) as another:
             another.wait_leader()
             another.ctl("inc", "hits")
@@ -1037,8 +1047,9 @@ def test_the_file_node_and_the_log_are_of_one_directory():
             shutil.copy(another.data(node) / "NODE", data / "NODE")
         ids = [re.search(r"directory_id: (\d+)", file.read_text())[1]
                for file in (whole / "NODE", data / "NODE")]
-        # Stop the other nodes. Otherwise, they would refuse this node before it has read its log,
-        # and the test would not reach the error that it is about.
+        # The node must find out by itself that its log does not belong to the copied file NODE. So
+        # stop the other nodes. Otherwise, they would reject its new directory id before it has read
+        # its log.
         others = [each for each in cluster.ids if each != node]
         for each in others:
             cluster.kill(each)
@@ -1158,10 +1169,10 @@ def test_an_outdated_directory_is_noticed_and_repaired():
 
 
 def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
-    # Node 3 restarts with an outdated copy of its data directory. Only node 2 is running, so only
-    # node 2 can tell it that its log used to be longer. But node 2 was killed in the meantime. It
-    # must have saved the length of node 3's log on disk within a few seconds after node 3 last
-    # reconnected.
+    # Each node remembers how long the logs of its peers are. It must save this on disk within a few
+    # seconds after a peer reconnects. To test this, kill all nodes, and give node 3 an outdated
+    # copy of its data directory. Then restart only nodes 2 and 3. Node 2 must still be able to tell
+    # node 3 that its log used to be longer.
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.wait_equal()
@@ -1183,9 +1194,9 @@ def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
         wait_for(lambda: cluster.status()[2].get("repairing"), "node 3 notices the old copy", 5)
 
 
-# A node can find out that its data directory is outdated only by asking its peers. If none of them
-# is running when it starts, it must find out as soon as the first one connects, before it sends
-# that peer any other message.
+# Only its peers can tell a node that its data directory is an outdated copy. In this test, no peer
+# is running when the node starts. The node must then find out as soon as the first peer connects,
+# before it sends that peer any other message.
 def test_an_outdated_directory_is_noticed_later():
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
@@ -1241,9 +1252,10 @@ def test_the_log_says_that_a_follower_has_lost_entries():
             cluster.wait_equal()
             return f"n{node} lacks entry" in cluster.log(leader)
 
-        # Try several times, because sometimes the follower notices the loss first, and the leader
-        # then logs nothing. This happens if the follower has reported the length of its log to its
-        # peers just before it was killed.
+        # Try several times, because the follower sometimes notices by itself that it has lost an
+        # entry, and the leader then logs nothing. This happens if the follower reported the length
+        # of its log to its peers just before it was killed. They then tell it this length when it
+        # restarts.
         expect(any(is_noticed_by_leader() for _ in range(20)), cluster.log(leader))
 
 
@@ -1260,14 +1272,16 @@ def test_a_wiped_node_stays_out():
         expect("wiped" in cluster.log(wiped), cluster.log(wiped))
         said = cluster.ctl("status").stdout
         expect(f"node {wiped}: refused by node" in said and "members replace" in said, said)
-        # A supervisor program would restart the node that has lost its data. The node must be
-        # refused again, even if it is started with another cluster name.
+        # The node has lost its data, and has exited because its peers refused it. Restart it, as a
+        # supervisor such as systemd would. It must be refused again, even if it is started with
+        # another cluster name.
         for flags in ((), ("--cluster", "other")):
             cluster.start(wiped, *flags)
             process = cluster.processes.pop(wiped)
             expect(process.wait(timeout=20) == 3, f"it must not take part: {cluster.log(wiped)}")
-        # Either error is correct: the peers may refuse the wrong cluster name, or the node itself
-        # may notice that its data directory belongs to a different cluster.
+        # A node with the wrong cluster name can fail in two ways, and both are correct. Its peers
+        # may refuse the name, or the node itself may notice that its data directory belongs to a
+        # different cluster.
         expect("cluster 'other'" in cluster.log(wiped) or "belongs to node" in cluster.log(wiped),
                cluster.log(wiped))
         # Start a second process with the data directory of a running node. It must refuse to start.
@@ -1323,8 +1337,8 @@ def test_wrong_flags_at_the_first_start_are_forgiven():
             shutil.rmtree(cluster.data(node))
             cluster.start(node)
         cluster.wait_leader()
-        # Let the first start of node 3 fail: the addresses of its peers are wrong, and its Redis
-        # port is in use. A second start with the correct options must still succeed.
+        # Start node 3 with wrong peer addresses and with a Redis port that is in use, so that the
+        # start fails. A second start with the correct options must still succeed.
         with socket.socket() as silent, socket.socket() as mute, socket.socket() as busy:
             for each in (silent, mute, busy):
                 each.bind(("127.0.0.1", 0))
@@ -1381,8 +1395,8 @@ def test_bytes_of_any_kind_do_no_harm():
                 pass
             slow.append(connection)
         cluster.ctl("inc", "hits")
-        # The connections that sent garbage have not blocked the increment. The node must also close
-        # them after a while, because they never sent a valid handshake.
+        # The node has served a normal client, despite the connections that sent garbage. Now check
+        # that it closes these connections after a while, because they never sent a valid handshake.
         until = time.monotonic() + 15
         while cluster.status()[leader - 1]["connections"] > 10:
             expect(time.monotonic() < until, "connections without a handshake stay open")
@@ -1445,8 +1459,8 @@ def test_a_cut_leader_serves_nothing():
         expect(cluster.ctl("inc", "hits", peers=others).stdout == "8\n", "the others go on")
         alone = f"{leader}=127.0.0.1:{cluster.ports[leader]}"
         cluster.ctl("--timeout-ms", "1000", "get", "hits", peers=alone, code=3)
-        # With --stale, the leader that is cut off still returns its old value. The client then also
-        # learns how old the value may be.
+        # The old leader cannot reach the other nodes. With --stale, it still answers with its old
+        # value, and the client also learns how old that value may be.
         stale = cluster.ctl("get", "hits", "--stale", peers=alone)
         expect(stale.stdout == "7\n" and "may be out of date by" in stale.stderr, stale.stderr)
         cluster.heal()
@@ -1488,8 +1502,8 @@ def test_a_read_without_a_majority_fails_fast():
 
 def test_dev_cluster():
     """Tests the commands of `./dev cluster` in the way in which README.md describes them."""
-    # Choose the ports so that they are all above 61,000, where neither other tests nor, usually,
-    # the system use any. The cluster's ports range from base - 1700 to base + 1100.
+    # Keep all of the cluster's ports above 61,000. Other tests never use such ports, and the
+    # operating system rarely does. The cluster's ports range from base - 1700 to base + 1100.
     base = random.SystemRandom().randrange(62_800, 64_400)
     with tempfile.TemporaryDirectory() as home:
         environment = dict(os.environ, TALLY_CLUSTER_DIR=home, TALLY_CLUSTER_PORT=str(base))
@@ -1667,8 +1681,8 @@ class LastWords:
                 break
             client.sendall(data)
         self.listener.close()
-        # Close the connection to the client with a reset, as after a crash. A normal close would
-        # have to wait until the recv() in the other thread returns.
+        # Close the connection to the client with a reset, as after a crash. A normal close would be
+        # delayed, because the thread that runs pass_on() is still waiting in recv() on this socket.
         client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         client.shutdown(socket.SHUT_RDWR)
         client.close()
@@ -1692,8 +1706,8 @@ def test_one_foreign_address_does_not_decide():
             expect(good.ctl("inc", "hits", peers=both).stdout == f"{value}\n", "a plain increment")
 
         # `wall` is a proxy that passes the increment on to the node, but breaks the connection
-        # before the answer gets back. The client cannot ask another node, because its second
-        # address belongs to a different cluster. So it must report that the outcome is unknown.
+        # before the answer gets back. The only other node that the client knows belongs to a
+        # different cluster, and cannot help. So the client must report that the outcome is unknown.
         wall = LastWords(good.ports[1], frames=0)
         peers = f"1=127.0.0.1:{wall.port},2={foreign.address(1)}"
         began = time.monotonic()
@@ -1715,8 +1729,8 @@ def test_one_foreign_address_does_not_decide():
             expect("not belong to cluster" in said and "other" not in said, repr(said))
         expect_within(5, time.monotonic() - began, "eight refusals")
 
-        # One node refuses the client, and the other node is down. So the increment was certainly
-        # not sent, and tallyctl must say so.
+        # One node refuses the client's handshake, and the other node is down. So the client never
+        # gets to send the increment, and tallyctl must say that it is safe to try again.
         good.kill(1)
         done = good.ctl("--timeout-ms", "500", "inc", "hits", peers=both, code=3)
         good.ctl("--timeout-ms", "500", "status", peers=both, code=3)
@@ -1848,8 +1862,9 @@ def test_bench_tells_what_it_did_not_do():
         expect(abs(said["begun_per_second"] * 2 - begun) < 0.1 * begun, f"{said}")
         said = cluster.ctl(*wanted, "1000000").stdout
         expect("wanted 1000000 per second" in said and "real latencies are higher" in said, said)
-        # Send 20 operations per second for 2 seconds. All 40 of them fit into the pipeline of 64,
-        # so slow answers cannot keep the client from sending each one on time.
+        # Send 20 operations per second for 2 seconds, which is 40 in total. The client may have 64
+        # operations in flight (--pipeline), so slow answers cannot keep it from sending each one on
+        # time.
         said = json.loads(cluster.ctl("--json", *wanted, "20", "--pipeline", "64").stdout)
         expect(said["not_begun"] == 0 and not said["percentiles_are_lower_bound"], f"{said}")
         expect(said["ok"] == 40, f"{said}")

@@ -25,7 +25,8 @@ from native_client import text
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 TABLE = "/v1/tables/hosts/records"
-# Both selectors find the same records. Tally can use an index only for the first one.
+# Two search conditions that find the same records, because 99 is the highest rack. Tally can use an
+# index for "=", but not for ">".
 WITH_INDEX, WITHOUT_INDEX = "rack=99", "rack>98"
 
 

@@ -253,8 +253,9 @@ def test_libraries_count_through_leader_kills():
         }
         environment = dict(os.environ, NODE_PATH=str(NODE_MODULES))
         # Start two clients with each library:
-        # - "followers" knows only the two followers, which stay up while it runs.
-        # - "all" knows all nodes, and starts with the leader, which the test will kill.
+        # - The client named "followers" knows only the two followers, which stay up while it runs.
+        # - The client named "all" knows all nodes. It connects first to the leader, which the test
+        #   will kill.
         #
         # A client keeps sending increments until the test deletes its file in `files`.
         files = {where: pathlib.Path(home) / f"count-{where}" for where in ("followers", "all")}
@@ -281,9 +282,9 @@ def test_libraries_count_through_leader_kills():
             time.sleep(1.5)
             cluster.start(killed)
             time.sleep(1)
-            # The first two rounds kill the original leader, but the third may kill one of the
-            # original followers. Before that, stop the clients that rely on these followers staying
-            # up.
+            # This loop kills the original leader twice, and then whichever node leads by then. That
+            # may be one of the original followers. So after the second kill, stop the clients that
+            # know only these followers and rely on them staying up.
             if round_number == 1:
                 files["followers"].unlink()
                 for (_, where), process in began.items():
@@ -386,8 +387,9 @@ def test_which_libraries_repeat_a_command():
                 expect(proxy.is_lost, f"{name} has not counted: {said}")
             counted = cluster.value("lost") - before
             expect(counted == (2 if repeats else 1), f"{name} has counted {counted} times: {said}")
-            # The proxy has dropped the first reply. A library that retries must print the value
-            # after the second increment. A library that does not retry must fail and print nothing.
+            # The proxy has dropped the reply to the increment. A library that retries has therefore
+            # incremented the counter twice, and must print `before + 2`. A library that does not
+            # retry must fail and print nothing.
             expect(said.stdout.strip() == (str(before + 2) if repeats else ""), f"{name}: {said}")
 
 
@@ -492,7 +494,8 @@ def test_exactly_once_across_the_clients_own_retries():
             try:
                 if client is None:
                     client = Client(ports[turn % 3])
-                    # This timeout is short on purpose, so that some increments are repeated.
+                    # This timeout is short on purpose. Some increments should time out and be sent
+                    # again, to test that they still count only once.
                     client.socket.settimeout(0.2)
                 answer = client.ask(
                     f"TALLY.INCRBY once 1 SESSION {session} SEQ {sequence} FIRST {sequence}")
@@ -573,8 +576,8 @@ def test_bytes_that_no_library_sends():
         with Client(port) as client:
             expect(client.ask("INCR alive") == b":2\r\n", "others are served")
         grown = memory_kib(process) - before
-        # Do not check the memory in builds with AddressSanitizer, because it keeps freed memory for
-        # a while.
+        # The node must have grown by less than 64 MiB. Builds with AddressSanitizer are exempt,
+        # because they hold on to freed memory for a while.
         expect(grown < 64 << 10 or "TALLY_SANITIZE" in os.environ, f"the node grew by {grown} KiB")
         until = time.monotonic() + PATIENCE
         while b"cut off" not in (cluster.home / f"node{leader}.log").read_bytes():

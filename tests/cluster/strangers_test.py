@@ -55,7 +55,8 @@ def occupy(port, greeting, count, source=STRANGER):
 
 
 def test_idle_connections_lock_out_nobody():
-    # This limit of open files leaves each node room for 200 clients on each of its two ports.
+    # Each node may open 720 files, and reserves 320 of them for itself. This leaves room for 200
+    # clients on its main port, and 200 on its Redis port.
     with Cluster(BIN, flags=FAST, redis=True, entry=("prlimit", "--nofile=720")) as cluster:
         leader = cluster.wait_leader()
         hello, _ = native_words(BIN / "tallyctl", leader)
@@ -71,8 +72,8 @@ def test_idle_connections_lock_out_nobody():
             with connect(cluster.redis_ports[leader], "127.0.0.1") as client:
                 client.sendall(b"INCR hits\r\n")
                 expect(client.recv(100) == b":2\r\n", "others can count with Redis clients")
-            # Now the attackers use the same address as the other clients. `tallyctl status` must
-            # still work.
+            # Now open the idle connections from the same IP address that the normal clients use.
+            # `tallyctl status` must still work.
             for connection in occupy(cluster.ports[leader], hello, 300, "127.0.0.1"):
                 stack.enter_context(connection)
             said = cluster.ctl("status", peers=only).stdout
@@ -172,7 +173,7 @@ def test_one_address_cannot_take_all_sessions():
             return next(node.get("sessions", 0) for node in cluster.status()
                         if node["id"] == leader)
 
-        # These clients are killed, so they do not close their sessions.
+        # Start 20 clients and then kill them, so that their sessions stay open.
         before = session_count()
         command = [str(BIN / "tallyctl"), "--peers", only, "bench", "--clients", "20",
                    "--seconds", "60"]
@@ -191,7 +192,8 @@ def test_one_address_cannot_take_all_sessions():
 
 
 def test_strangers_leave_the_redis_ports_their_sessions():
-    # Clients can open 90 of the 100 sessions. The nodes need the other 10 for their Redis ports.
+    # Clients can open 90 of the 100 sessions. The other 10 are reserved for the nodes, which need
+    # sessions of their own to execute the commands of Redis clients.
     with Cluster(BIN, flags=(*FAST, "--sessions-max", "100"), redis=True) as cluster:
         leader = cluster.wait_leader()
         for node in cluster.ids:
@@ -224,8 +226,9 @@ def test_strangers_leave_the_redis_ports_their_sessions():
 
 
 def test_long_answers_cannot_fill_the_memory():
-    # The nodes remember the answers of each session, in case the client repeats its requests. A
-    # stranger tries to fill the memory of all nodes with the longest possible answers.
+    # The nodes remember the answers of each session, in case the client repeats its requests. Here,
+    # a hostile client tries to fill the memory of all nodes by provoking the longest possible
+    # answers.
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         hello, _ = native_words(BIN / "tallyctl", leader)
@@ -246,7 +249,8 @@ def test_long_answers_cannot_fill_the_memory():
         cluster.wait_equal()
         for node, pid in cluster.pids().items():
             grown = (resident_bytes(pid) - before[node]) >> 20
-            # AddressSanitizer keeps freed memory for a while, so it hides how much a node needs.
+            # Skip this check in builds with sanitizers. AddressSanitizer keeps freed memory for a
+            # while, so a node seems to need more memory than it does.
             expect(grown < 16 or "TALLY_SANITIZE" in os.environ,
                    f"50 sessions fill {grown} MiB of node {node}")
         expect(refused == 50 * 64, f"only {refused} commands were refused")
@@ -265,16 +269,16 @@ def test_one_address_cannot_take_all_keys():
                     return file.readline()
 
                 # The limit of 20 idempotency keys per client address applies to the whole cluster.
-                # After the stranger has stored 20 keys through the first node, every node must
-                # refuse a further one.
+                # After this client has stored 20 keys through the first node, every node must
+                # refuse its 21st key.
                 said = [count(f"key-{i}") for i in range(20)]
                 expect(said == [b":%d\r\n" % i for i in range(1, 21)], f"{said}")
                 cluster.wait_equal()
                 said = count("one-more")
                 expect(b"NOT_APPLIED" in said and b"--keys-per-address-max" in said, f"{said}")
         expect(cluster.ctl("inc", "hits", "--once", "mine").stdout == "21\n", "others have room")
-        # The limit of keys per address also applies to tallyctl, and it still holds after a change
-        # of the leader.
+        # The limit of 20 idempotency keys per client address also applies to tallyctl, and it still
+        # holds after a change of the leader.
         for i in range(19):
             cluster.ctl("inc", "hits", "--once", f"mine-{i}")
         cluster.ctl("transfer")
@@ -288,8 +292,9 @@ def test_one_address_cannot_take_all_keys():
 
 
 def test_a_few_addresses_cannot_take_all_keys():
-    # The cluster has room for 40 idempotency keys. Increments can use only 38 of them, because two
-    # are reserved for `tallyctl outcome` and similar questions about an earlier increment.
+    # The cluster has room for 40 idempotency keys, but increments can use only 38. Two are reserved
+    # for questions about an earlier increment, such as `tallyctl outcome`. Such a question stores
+    # the key too, so that the increment cannot be applied later.
     with Cluster(BIN, flags=("--keys-max", "40"), redis=True) as cluster:
         leader = cluster.wait_leader()
 
@@ -304,15 +309,17 @@ def test_a_few_addresses_cannot_take_all_keys():
                         return used
             return 40
 
-        # Each client address may use half of the room that is left for idempotency keys. So the
-        # first address stores 19 of the 38 keys, the second 10 of the remaining 19, and so on.
+        # Increments can store 38 idempotency keys in all, and each client address may take half of
+        # the places that are still free. So the first address stores 19 keys, the second 10 of the
+        # remaining 19, and so on.
         taken = [fill(last_byte) for last_byte in range(10, 14)]
         expect(taken == [19, 10, 5, 2], f"{taken}")
         expect(cluster.ctl("inc", "hits", "--once", "mine").stdout == "37\n", "others have room")
         expect(fill(14) == 1, "the last key")
         # There is no room for another idempotency key, so this increment is refused. Do not check
-        # the exit code: the outcome is reported as "not applied" or as "unknown", depending on
-        # whether a follower has forwarded the increment.
+        # the exit code, because it can vary. The outcome is normally "not applied". But it is
+        # "unknown" if a follower has forwarded the increment, because a forwarded request can reach
+        # the leader twice.
         lost = ("inc", "hits", "--once", "lost")
         said = cluster.ctl("--timeout-ms", "2000", *lost, code=None).stderr
         expect("keys_full" in said, said)
@@ -379,8 +386,9 @@ def test_useless_counters_are_found_and_removed():
     with Cluster(BIN, flags=flags, redis=True) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits", "7")
-        # A stranger creates counters until no more are allowed. Some of them are hard to remove:
-        # their values are at the limits of 64 bits, or their names contain control characters.
+        # A hostile client creates counters until no more are allowed. Some of them are edge cases
+        # for the removal that follows: they have the lowest or highest 64-bit value, or control
+        # characters in their names.
         lowest, highest = -2**63, 2**63 - 1
         with connect(cluster.redis_ports[leader]) as stranger:
             file = stranger.makefile("rb")
@@ -459,8 +467,8 @@ def greeting_of(node, port):
 
 
 def test_a_forged_entry_is_reported_and_repaired():
-    # Without TLS, a stranger can pretend to be the leader, and forge a log entry that changes a
-    # counter on one follower. This follower then contradicts all others.
+    # Without TLS, an attacker can pretend to be the leader, and forge a log entry that changes a
+    # counter on one follower. This follower then has a different value than all other nodes.
     with Cluster(BIN, flags=FAST, proxied=True) as cluster:
         leader = cluster.wait_leader()
         victim, third = (node for node in cluster.ids if node != leader)
@@ -482,8 +490,9 @@ def test_a_forged_entry_is_reported_and_repaired():
         # commit_index, round and sent_at_ns.
         append = (integer(1, term + 1) + integer(2, index) + integer(3, term) +
                   integer(4, index + 1) + integer(5, 1) + integer(6, 2000))
-        # `hello` is a handshake that was meant for another node. Address it to the victim by
-        # appending a second wanted_node_id. If a protobuf field occurs twice, the last value wins.
+        # `hello` is a captured handshake, whose field wanted_node_id names another node. Append
+        # this field again, now with the id of the node under attack. If a protobuf field occurs
+        # twice, the last value wins.
         wanted_node_id = 8
         payload = text(1, hello + integer(wanted_node_id, victim))
         head = b"TLNT" + struct.pack("<HHII", 1, 0, len(payload), 0)
@@ -498,7 +507,8 @@ def test_a_forged_entry_is_reported_and_repaired():
                 time.sleep(0.1)
         cluster.heal()
 
-        # `tallyctl status` must say what is wrong, and how to repair the node.
+        # The victim has executed the forged entry, so it now ignores the real leader. `tallyctl
+        # status` must report this, and say how to repair the node.
         said = ""
         until = time.monotonic() + 20
         while f"node {victim}: ignores node" not in said:
@@ -543,8 +553,8 @@ def test_a_counter_that_changes_is_not_removed():
             stopped.set()
             thread.join()
         expect(removed > 0, "the unused counter is removed")
-        # Count how often the counter was removed. An increment returns 1 after each removal, and
-        # once more at the very beginning.
+        # Count how often the counter was removed. The first increment after each removal returns 1.
+        # So does the very first increment of the test, which must not be counted.
         resets = sum(value == 1 for value in applied) - 1
         print(f"   {len(applied)} increments, {resets} removals of the busy counter")
         for before, value in zip(applied, applied[1:]):

@@ -149,7 +149,8 @@ class Flood:
         open_sockets = collections.deque()
         while not self.stopped:
             for port in self.ports:
-                # While a node is restarted, nobody listens at its port.
+                # Ignore connection errors, because nobody listens at a node's port while it
+                # restarts.
                 with contextlib.suppress(OSError):
                     open_sockets.append(socket.create_connection(
                         ("127.0.0.1", port), timeout=1, source_address=("127.0.0.9", 0)))
@@ -229,7 +230,7 @@ def test_certificates_that_are_not_valid():
             said = talk(cluster, 1, certificate, home)
             expect(why in said, f"{certificate}: '{why}' is not in: {said}")
         # With a good certificate, the TLS handshake succeeds. The node closes the connection only
-        # because the byte that follows is invalid.
+        # because talk() then sends an invalid byte.
         expect(talk(cluster, 1, home / "node2", home) == "closed", "a good certificate")
 
         # Now tallyctl uses the invalid certificates, and its error messages must explain the
@@ -278,7 +279,8 @@ def test_more_certificates_for_the_same_cluster():
         till = names(home / "till/tls.crt")
         expect("tally://my%20shop/client/count" in till, till)
 
-        # Without flags, the command renews all certificates, and keeps the names in them.
+        # Without flags, certs.py renews all certificates. Each must still be issued for the same
+        # names and addresses as before.
         make_certificates(home)
         renewed = read(home)
         expect(all((renewed[name] == after[name]) == name.endswith(("ca.crt", "ca.key"))
@@ -286,8 +288,8 @@ def test_more_certificates_for_the_same_cluster():
         expect("IP Address:10.0.0.1" in node and names(home / "node1/tls.crt") == node, node)
         expect(names(home / "till/tls.crt") == till, till)
 
-        # The certificate authority is missing, so the command could only create certificates that
-        # no node accepts. It must fail, and must not change any file.
+        # Hide the certificate authority. Without it, certs.py cannot create certificates that the
+        # nodes accept. So the script must fail, and must not change any file.
         (home / "ca").rename(home.parent / f"{home.name}-ca")
         try:
             done = subprocess.run([sys.executable, "-B", TOP / "tools/dev/certs.py", home,
@@ -436,7 +438,8 @@ def test_a_node_without_tls_is_not_open_to_others_by_accident():
         said = refused("--tls", str(files / "client"))
         expect("client/count, not for tally://tally/node/1" in said, said)
 
-        # The port for monitoring needs no --insecure, because nobody can change anything there.
+        # Without TLS, a node normally needs --insecure to accept connections from other computers.
+        # The port for monitoring is an exception, because nobody can change anything through it.
         metrics = ("--metrics-listen", f"0.0.0.0:{metrics_port}")
         for number, (flags, is_insecure) in enumerate((
                 (metrics, False),

@@ -129,9 +129,9 @@ TEST_F(ClientTest, AFullTableOfKeysIsReportedAtOnce) {
   expect_done(1, Outcome::kNotApplied, Reason::kKeysFull);
 }
 
-// The first attempt ends as "unknown", and the second as "not applied", because the cluster has no
-// room for its idempotency key. The client must not report "not applied", because the first attempt
-// may have succeeded.
+// The first attempt to execute a command ends as "unknown". The second attempt finds the table of
+// idempotency keys full, and ends as "not applied". The client must not report "not applied",
+// because the first attempt may have succeeded.
 TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
@@ -142,8 +142,9 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
 }
 
 // If the cluster has no room for another idempotency key, the client must give up at once, because
-// a retry would be refused too. Here, the refusal comes through a follower, which reports the
-// outcome as "unknown". The client must give up all the same.
+// a retry would be refused too. Here, a follower passes the leader's refusal on. It reports the
+// outcome as "unknown", because the leader might have executed a duplicate of the request. The
+// client must give up all the same.
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
@@ -243,8 +244,9 @@ TEST_F(ClientTest, AFullSessionTableIsTriedAgainUntilTimeIsUp) {
   expect_done(2, Outcome::kNotApplied, Reason::kTimedOut);
 }
 
-// A client without the permission to change counters may not open a session either. It must not try
-// again and again.
+// If a client lacks the permission to change counters, the node also refuses to open a session for
+// it. The client must then report its commands as failed, instead of asking for a session again and
+// again.
 TEST_F(ClientTest, ACommandEndsIfNoSessionMayBeOpened) {
   execute(1);
   execute(2);
@@ -355,8 +357,8 @@ TEST_F(ClientTest, ANodeThatWasNotReachedHasAppliedNothing) {
   for (const bool reached : {false, true}) {
     client_.emplace(config_);
     const Client::Send send = sent_command();
-    // Tell the client that another node cannot be reached. The request was not sent to that node,
-    // so the client must do nothing.
+    // Tell the client that a node is unreachable, but not the node to which it sent the request.
+    // The client must do nothing.
     client_->on_unreached(now_, NodeId(send.to.value() % 3 + 1));
     EXPECT_TRUE(silent());
     if (reached) {
@@ -488,9 +490,9 @@ TEST_F(ClientTest, AnExpiredSessionLeavesAnEarlierAttemptUnknown) {
   EXPECT_TRUE(silent()) << "it must not be executed again in another session";
 }
 
-// A follower answers "unknown, because the session has expired". The client must report this, and
-// must not repeat the command in a new session. The command may have been applied before the
-// session expired, and would then be applied twice.
+// A follower answers that the command's outcome is unknown, because the session has expired. The
+// client must report this, and must not repeat the command in a new session. The command may have
+// been applied before the session expired, so repeating it could apply it twice.
 TEST_F(ClientTest, AnExpiryThatSpeaksOfOneCopyEndsAsUnknown) {
   answer(sent_command(), Outcome::kUnknown, Reason::kExpired);
   expect_done(1, Outcome::kUnknown, Reason::kExpired);
@@ -504,8 +506,8 @@ TEST_F(ClientTest, AnIdleSessionIsLeftBeforeItCanHaveExpired) {
   answer(sent_command(1), Outcome::kOk, Reason::kNone, 1);
   expect_done(1, Outcome::kOk);
   pass(milliseconds(499));
-  // The client gives up a session that has been idle for 500 ms. Only 499 ms have passed, so it
-  // must still use the session.
+  // The session has been idle for 499 ms, just below the limit of 500 ms. So the client must still
+  // use it.
   answer(sent_command(2), Outcome::kOk, Reason::kNone, 2);
   expect_done(2, Outcome::kOk);
   EXPECT_EQ(client_->session(), SessionId(2));

@@ -35,8 +35,8 @@ Time Forger::time(Time right) {
   }
 }
 
-// Returns the index and term of an entry near the end of the receiver's log, or of an entry that
-// the log does not contain.
+// Returns an index and a term for a forged message. Takes them from an entry near the end of the
+// receiver's log, and sometimes changes them, so that they may match no entry.
 EntryMark Forger::mark(const Raft& receiver) {
   const Log& log = receiver.log();
   const uint64_t back = std::min(choose(4), log.last_index() - log.base_index());

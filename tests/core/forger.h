@@ -17,15 +17,16 @@ class Forger {
   explicit Forger(std::string_view bytes) : bytes_(bytes) {}
 
   bool is_done() const { return bytes_.empty(); }
-  // Uses the next byte of the input to choose a number from 0 to `count` - 1.
+  // Chooses a number from 0 to `count` - 1. The choice is made by the next unused byte of the
+  // string that was passed to the constructor.
   uint64_t choose(uint64_t count);
-  // Creates a Raft message of any type. `receiver` is the node that will get the message, and `now`
-  // is the current time on that node's clock. They are needed to create messages that look correct.
+  // Creates a Raft message of any type for the node `receiver`. To make the message look plausible,
+  // the function uses that node's state and `now`, the current time on that node's clock.
   Message message(const Raft& receiver, Time now);
 
  private:
-  // Returns a value for a field of a forged message: the correct value `right`, a number near it,
-  // or an extreme number.
+  // Chooses a value for a field of a forged message. The argument is the field's correct value. The
+  // result is this value, a number near it, or an extreme number such as 0.
   uint64_t number(uint64_t right);
   template <class Kind>
   Kind near(Kind right) {

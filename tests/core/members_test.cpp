@@ -41,8 +41,10 @@ TEST(Members, AQuorumIsMoreThanHalfOfTheVoters) {
 }
 
 // Nodes recognise each other by the ids of their data directories. A node that has lost its data
-// gets a new id, and must not be mistaken for the old node. In the calls below, 7 is the old id and
-// 8 is the new one. The first argument is the expected id, and the second is the actual id.
+// gets a new id, and must not be mistaken for the old node.
+//
+// In the calls below, the arguments (7, 8) mean that this node remembers the id 7 for a peer, but
+// the peer now presents the id 8.
 TEST(Members, ANodeThatLostItsDataIsNotTheSameNode) {
   EXPECT_TRUE(accepts_directory(7, 7, /*was_added=*/false, /*waits=*/false));
   EXPECT_FALSE(accepts_directory(7, 8, /*was_added=*/true, /*waits=*/false));
@@ -73,14 +75,16 @@ TEST(MemberLists, AReportOnlyAddsNodes) {
   EXPECT_FALSE(lists.contains(NodeId(3), 34));
   EXPECT_FALSE(lists.contains(NodeId(1), 0)) << "no real directory has the id 0";
   EXPECT_FALSE(lists.is_listed(NodeId(2), 99, /*was_added=*/true)) << "it must not take part";
-  // Node 3's report is ignored, because this node's log does not name node 3 as a member. Node 2's
-  // new report is empty, and cancels its earlier report.
+  // Node 3 reports a list of members. The list is ignored, because this node's log does not name
+  // node 3 as a member. Then node 2 reports an empty list, which replaces the list that it reported
+  // earlier.
   lists.add_report(NodeId(3), {LogIndex(9), {{.id = NodeId(4), .directory_id = 44}}});
   EXPECT_TRUE(lists.find(NodeId(4)).empty());
   lists.add_report(NodeId(2), {LogIndex(900), {}});
   EXPECT_FALSE(lists.contains(NodeId(3), 99));
-  // Only node 1's report, from log index 9, says that node 3 is a member. Once this node's own log
-  // has a list of members from index 9, that report is ignored, and node 3 is forgotten.
+  // Node 3 now appears only in the list of members that node 1 has reported, which is from log
+  // index 9. A reported list counts only while it is newer than this node's own. So when the own
+  // list also reaches index 9, node 3 is forgotten.
   lists.set_own({LogIndex(9), {{.id = NodeId(1)}}});
   EXPECT_TRUE(lists.find(NodeId(3)).empty());
 }
@@ -215,9 +219,9 @@ TEST_F(RaftMembers, DuringAChangeAnElectionNeedsBothQuorums) {
   group.deliver(0, 1);
   group.crash(1);
   group.run(200ms);
-  // Cut off the new voters 4 and 5. Nodes 2 and 3 are a majority of the old voters, but they must
-  // not elect a leader. Their logs already contain the change, so they also need a majority of the
-  // new voters.
+  // The voters are changing from {1, 2, 3} to {1, 4, 5}, and node 1 has crashed. Now cut off 4 and
+  // 5. Nodes 2 and 3 are a majority of the old voters, but they must not elect a leader. Their logs
+  // already contain the change, so they also need a majority of the new voters.
   group.isolate(4);
   group.isolate(5);
   group.run(10s);
@@ -284,7 +288,7 @@ TEST_F(RaftMembers, AChangeThatNeedsANodeWhoseProcessHasEndedIsRefusedAtOnce) {
   group.step(1, {PeerGone{NodeId(3)}});
   EXPECT_TRUE(group.raft(1).followers()[1].is_silent);
   EXPECT_NE(group.change_members(1, members_of({1, 3})), "");
-  // The report that the process of node 3 has ended was wrong: node 3 answers again.
+  // Node 3 was reported as gone, but this turns out to be wrong: it answers again.
   group.heal();
   group.run(200ms);
   change({1, 3});
@@ -320,10 +324,10 @@ TEST_F(RaftMembers, ARemovedLeaderHandsOverToANodeThatCanWin) {
   EXPECT_NE(group.leader(), 0u);
 }
 
-// A leader may hand out a read index only after a quorum has confirmed that it still leads (§6.4 of
-// the Raft thesis). A follower's request for a read index counts as a confirmation if it carries
-// the leader's term. So the leader may answer at once, but only if it forms a quorum together with
-// this one follower.
+// Before a follower answers a read, it asks the leader how much of the log it must apply. The
+// leader may reply only after a quorum has confirmed its leadership (§6.4 of the Raft thesis). The
+// question itself counts as a confirmation if it carries the leader's term. So the leader may reply
+// at once, but only if these two nodes form a quorum.
 TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   const uint64_t term = group.term(1);
   const auto index_for = [&](NodeNumber from, uint64_t its_term) {
@@ -340,16 +344,18 @@ TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   EXPECT_EQ(index_for(2, term), 0u) << "from now on, three of four nodes are needed, too";
   group.run(500ms);
   EXPECT_EQ(index_for(2, term), 0u);
-  // n1 begins to remove itself from the group. It still leads, but it is not one of the new voters,
-  // so n1 and n2 together are not a quorum.
+  // n1 begins to change the voters to n2 and n3. It still leads, but a quorum now needs both new
+  // voters, so n1 and n2 are not enough.
   ASSERT_EQ(group.change_members(1, members_of({2, 3})), "");
   EXPECT_EQ(index_for(2, term), 0u);
 }
 
-// A node that is losing its vote may still be needed as the leader (§4.2.2 of the Raft thesis).
-// Here, the group has two nodes. Node 1 turns itself into a learner, but restarts before node 2 has
-// the last entry of this change. Node 2 cannot be elected, because its log is shorter. So node 1
-// must lead once more and finish the change.
+// A node that is being removed from the voters may still be needed as the leader (§4.2.2 of the
+// Raft thesis).
+//
+// In a group of two, node 1 turns itself into a learner. It restarts before node 2 has the last
+// entry of this change. Node 2 cannot be elected, because its log is shorter. So node 1 must lead
+// once more and finish the change.
 TEST_F(RaftMembers, ARemovedVoterCanLeadUntilTheChangeIsCommitted) {
   change({1, 2});
   ASSERT_EQ(group.change_members(1, members_of({-1, 2})), "");
@@ -416,8 +422,9 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
       media.hard_state.term, {last.index, last.term, last.log_time}, members(3), {.id = NodeId(3)});
   media.hard_state = formed.hard_state;
   media.entries.insert(media.entries.end(), formed.entries.begin(), formed.entries.end());
-  // Run the new group in a second RaftCluster, in which the lost nodes 1 and 2 stay down. The first
-  // RaftCluster would report a violation, because the new group lacks an entry that was committed.
+  // Node 3 has formed a new group without nodes 1 and 2. Run this group in a second RaftCluster, in
+  // which those two stay down. The first RaftCluster would report a violation, because node 3 lacks
+  // an entry that the old group committed.
   RaftCluster next({.node_count = 5, .voter_count = 3});
   next.crash(1);
   next.crash(2);
@@ -428,8 +435,8 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   EXPECT_EQ(next.data_at(3, last.index.value()), "kept");
   EXPECT_NE(next.data_at(3, last.index.value() + 1), "lost");
 
-  // Add nodes 4 and 5. They receive the whole log, including the unusual entries that made node 3
-  // the only member, and must accept all of it.
+  // Add nodes 4 and 5. They must accept the whole log, including the entries that form_new_group()
+  // created to make node 3 the only member.
   ASSERT_EQ(next.change_members(3, members_of({3, -4, -5})), "");
   next.run(500ms);
   ASSERT_EQ(next.change_members(3, members_of({3, 4, 5})), "");
@@ -437,9 +444,9 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   EXPECT_EQ(next.raft(5).members(), Members(members_of({3, 4, 5})));
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
-  // Node 1 was believed to be lost, but now sends a message. Its term has risen by 100, as if the
-  // lost nodes had held further elections. Node 3 must still refuse the message, because the new
-  // group started with a far higher term.
+  // Node 3 has formed a new group because node 1 seemed lost. Now node 1 sends a message after all,
+  // with a term that has risen by 100, as if it had held further elections. Node 3 must still
+  // refuse the message, because the new group started with a far higher term.
   AppendRequest late;
   late.term = Term(group.term(1) + 100);
   next.inject({endpoint_of(NodeId(1)), endpoint_of(NodeId(3)), late});

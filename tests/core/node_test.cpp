@@ -151,7 +151,7 @@ class NodeTest : public ::testing::Test {
   void increment(uint64_t id, int64_t delta = 1, uint64_t sequence = 1, bool forward = true) {
     request(id, execute(delta, sequence), forward);
   }
-  // Gives the node a request without waking it. The node processes the request at the next wake().
+  // Queues a request at the node. The node does not process it until the test next calls wake().
   void request_later(uint64_t id, decltype(ClientRequest::operation) operation) {
     node_->receive(
         {kClient, endpoint_of(NodeId(1)), ClientRequest{id, true, false, std::move(operation)}});
@@ -171,7 +171,8 @@ class NodeTest : public ::testing::Test {
     while (storage_.in_flight_) sync();
   }
   // Completes all writes and lets the node apply the committed entries. The extra wake() is needed
-  // because a follower applies entries one step after it has acknowledged them.
+  // because a follower acknowledges entries in one call of wake(), and applies them only in the
+  // next.
   void apply_all() {
     sync_all();
     node_->wake();
@@ -189,8 +190,8 @@ class NodeTest : public ::testing::Test {
     receive(leader, heartbeat);
     sync_all();
     node_->wake();
-    // A follower always asks a new leader for a read index. Refuse this request, so that it is not
-    // still pending when the test begins.
+    // A follower always asks a new leader how much of the log it must apply to be up to date.
+    // Refuse this request, so that it is not still pending when the test begins.
     const auto* question = last_to<ClientRequest>(leader);
     if (question != nullptr && std::holds_alternative<ReadIndexRequest>(question->operation)) {
       receive(leader, ClientResponse{.request_id = question->request_id,
@@ -248,8 +249,8 @@ class NodeTest : public ::testing::Test {
   void increment_until(uint64_t last);
   void finish_snapshot();
   void append_and_commit(uint64_t index, uint64_t commit);
-  // Plays n2: answers the leader's newest heartbeat. Without such answers, the leader would step
-  // down.
+  // Answers the leader's newest heartbeat on behalf of node 2. Without such answers, the leader
+  // would step down.
   void keep_leading() { acknowledge(node_->raft().log().last_index().value()); }
 
   // Returns the answer that a leader sends to a follower for a forwarded request.
@@ -260,7 +261,8 @@ class NodeTest : public ::testing::Test {
     return response;
   }
 
-  // Returns the leader's answer to a follower that has asked for a read index.
+  // Returns the leader's answer to a follower that wants to serve a read. It tells the follower to
+  // apply the log up to `index` first.
   static ClientResponse read_index(uint64_t id, uint64_t index) {
     return {.request_id = id, .index = LogIndex(index), .term = Term(1)};
   }
@@ -354,8 +356,8 @@ TEST_F(NodeTest, ALogOfANewerReleaseIsRefusedWithAReason) {
 TEST_F(NodeTest, AnEntryThatNobodyCouldApplyIsNeverStored) {
   start();
   follow(2);
-  // A correctly encoded log entry, except that its command is the text "?", which the counters do
-  // not understand.
+  // The data of a log entry that is correctly encoded, but contains "?" instead of a valid counter
+  // command.
   const std::string invalid_command("\3\1\1\1\1?");
   for (const std::string& data : {std::string("?"), std::string(), invalid_command}) {
     AppendRequest append;
@@ -450,8 +452,8 @@ TEST_F(NodeTest, AFullDiskThatTakesNoSnapshotIsAskedAgainNowAndThen) {
 
 TEST_F(NodeTest, ALeaderWithAFullDiskSaysThatNothingWasApplied) {
   lead_with_session();
-  // Fill the disk just before the request arrives, so that Raft has to handle both in the same
-  // step.
+  // Fill the disk just before the request arrives, so that Raft learns of the full disk and of the
+  // request in the same step.
   storage_.full_ = true;
   increment(1);
   expect_answer(1, Outcome::kNotApplied, Reason::kDiskFull);
@@ -459,8 +461,9 @@ TEST_F(NodeTest, ALeaderWithAFullDiskSaysThatNothingWasApplied) {
 
 TEST_F(NodeTest, WhenNoQuorumHasRoomWritesAreRefusedAndReadsAreNot) {
   lead_with_session();
-  // n2 reports a full disk, and n3 does not answer. After ten heartbeats, the leader concludes that
-  // n3 is down. It then knows that no quorum can store new entries.
+  // Neither of the two followers can store entries: n2 reports a full disk, and n3 does not answer.
+  // After ten heartbeats, the leader concludes that n3 is down. It then knows that no quorum can
+  // store new entries.
   for (int i = 0; i < 10; ++i) {
     pass(config_.raft.heartbeat_interval);
     acknowledge(2, {.full = true});
@@ -487,9 +490,9 @@ TEST_F(NodeTest, WhenNoQuorumHasRoomWritesAreRefusedAndReadsAreNot) {
   EXPECT_EQ(storage_.writes_.size(), 1u);
 }
 
-// Idempotency keys expire by the timestamps in log entries, so they expire only while the log
-// grows. A leader whose table of keys is full refuses all requests with new keys. It must still add
-// log entries, or the table would stay full for ever.
+// Idempotency keys can expire only while the log grows, because their age is measured with the
+// timestamps of log entries. A leader whose table of keys is full refuses all requests with new
+// keys. It must still add log entries, or the table would stay full for ever.
 TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   config_.key_count_max = 1;
   start();
@@ -508,9 +511,9 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   add_once(3);
   expect_answer(3, Outcome::kOk, Reason::kNone);
 
-  // A follower also refuses a new idempotency key when its table is full. Old keys expire only when
-  // the log grows, so the follower must make the leader add an entry. It does so by sending a dummy
-  // CloseSessionRequest.
+  // Like the leader above, a follower refuses a new idempotency key when its table of keys is full.
+  // Old keys expire by the timestamps of new log entries, so an idle cluster would stay full. The
+  // follower therefore sends a dummy CloseSessionRequest, which makes the leader add an entry.
   follow(2, 2);
   request(4, ExecuteOnceRequest{
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
@@ -541,9 +544,9 @@ TEST_F(NodeTest, LimitsMayChangeWhileTheNodeRuns) {
   expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
-// Each counter is one record, and the number of records is limited. Here, three commands create a
-// counter each, and arrive together. The limit is two, so the third must be rejected, although the
-// first two have not been applied yet.
+// record_count_max limits how many counters can exist, here to two. Three commands arrive together,
+// and each creates a counter. The third must be rejected, although the first two have not been
+// applied yet.
 TEST_F(NodeTest, ThereIsALimitForRecords) {
   config_.record_count_max = 2;
   lead_with_session();
@@ -582,9 +585,9 @@ TEST_F(NodeTest, TheNumberOfCommandsInAnEntryMayChange) {
   EXPECT_EQ(node_->raft().log().last_index(), LogIndex(4));
 }
 
-// Sessions expire by the timestamps that the leader writes into log entries. If the leader's clock
-// jumps forward, for example after the computer was paused, these timestamps must not jump with it.
-// Otherwise, all sessions would expire at once.
+// The leader writes a timestamp into each log entry, and these timestamps decide when sessions
+// expire. If the leader's clock jumps forward, for example after the computer was paused, the
+// timestamps must not jump with it. Otherwise, all sessions would expire at once.
 TEST_F(NodeTest, AJumpOfTheClockDoesNotEnterTheLog) {
   lead_with_session();
   const LogTime before = node_->raft().log().last_log_time();
@@ -638,9 +641,9 @@ TEST_F(NodeTest, ADamagedNodeThatIsAloneIsNotToldToWaitForOthers) {
   }
 }
 
-// If the last write in the log is unreadable, recovery cannot tell damage from a write that a crash
-// has interrupted. So a node that has been idle for a while appends one empty write. The real data
-// is then no longer last, and recovery can recognise damage to it.
+// A node that has been idle for a while appends one empty write to its log. This helps it to detect
+// disk damage after a restart. If the last write is unreadable, a crash may simply have interrupted
+// it. But if another write follows, the unreadable one was once complete, and so must be damaged.
 TEST_F(NodeTest, AnIdleLogIsSealed) {
   lead_with_session();
   increment(1);
@@ -660,8 +663,8 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
 // A node with a damaged log is repaired by getting back all entries that were committed when the
 // repair began. Until then, it must not vote, and the leader does not count its acknowledgements.
 //
-// The leader tells the node which log index it must reach. Each repair has an id, and the node must
-// ignore such a message if the id is wrong.
+// The leader sends the node the log index that it must reach, together with an id that identifies
+// the repair. The node must ignore the index if this id is not that of its current repair.
 TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};
@@ -814,9 +817,10 @@ TEST_F(NodeTest, AReadIndexCoversAllThatWasAnsweredBefore) {
   EXPECT_EQ(answer(2)->index, LogIndex(3));
 }
 
-// A leader normally asks a quorum whether it still leads before it hands out a read index. But a
-// follower's request for the index already shows that the follower accepts this leader. In a group
-// of three, these two nodes are a quorum, so the leader can answer at once.
+// Before a follower serves a read, it asks the leader how much of the log it must apply first. The
+// leader normally checks with a quorum that it still leads before it answers. But the question
+// itself shows that the follower accepts this leader. In a group of three, these two nodes are a
+// quorum, so the leader can answer at once.
 TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   lead_with_session();
   receive(2, ClientRequest{5, true, /*forwarded=*/true, ReadIndexRequest{Term(1)}});
@@ -824,8 +828,8 @@ TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 5u);
   EXPECT_EQ(last_to<ClientResponse>(2)->index, LogIndex(2));
   EXPECT_EQ(last_to<ClientResponse>(2)->term, Term(1));
-  // This request carries the wrong term, so it does not prove that the follower still accepts this
-  // leader. The leader must ask a quorum before it answers.
+  // The follower's next request carries an old term, so it does not prove that the follower still
+  // accepts this leader. Before the leader answers, a quorum must confirm that it still leads.
   network_.sent_.clear();
   receive(2, ClientRequest{6, true, /*forwarded=*/true, ReadIndexRequest{Term(0)}});
   EXPECT_EQ(last_to<ClientResponse>(2), nullptr);
@@ -1048,7 +1052,7 @@ TEST_F(NodeTest, AFollowerAnswersNoReadBeforeItHasAppliedEnough) {
   append_and_commit(2, 2);
   expect_answer(7, Outcome::kOk, Reason::kNone);
   // This read must wait for log entry 9, which never arrives. So the read times out, and the error
-  // message must say what was missing.
+  // message must name that entry.
   get(8);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 9));
   pass(config_.request_timeout);
@@ -1077,8 +1081,8 @@ TEST_F(NodeTest, ReadsOfAFollowerShareAQuestionButNotAnOldAnswer) {
   EXPECT_NE(answer(1), nullptr);
   EXPECT_NE(answer(2), nullptr);
   EXPECT_EQ(answer(3), nullptr) << "the answer is older than this read";
-  // Read 3 is still waiting for its read index when read 4 asks for another one. The index for read
-  // 4 arrives first. It is recent enough for both reads, so the node must answer both.
+  // The node asks the leader for one read index for get(3), and for a second one for get(4). The
+  // second index arrives first. It is recent enough for both reads, so the node must answer both.
   get(4);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 1));
   EXPECT_NE(answer(3), nullptr);
@@ -1087,8 +1091,8 @@ TEST_F(NodeTest, ReadsOfAFollowerShareAQuestionButNotAnOldAnswer) {
   EXPECT_TRUE(noted(NoteKind::forward_answer_late));
 }
 
-// A read can carry a token, which means "any state that includes this log entry is recent enough".
-// A node that has applied that entry can answer the read without asking the leader.
+// A read can carry a token, which names a log entry. Any state that includes this entry is recent
+// enough for the client. So a node that has applied the entry can answer without asking the leader.
 TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   start();
   follow(2);
@@ -1101,8 +1105,8 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   expect_answer(1, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(1)->age, kAgeUnknown);
   EXPECT_EQ(last_to<ClientRequest>(2), nullptr);
-  // This read asks for a state that includes entry 2, which this node does not have yet. So the
-  // node must ask the leader.
+  // This read demands a state that includes entry 2, which this node does not have yet. So the node
+  // must ask the leader how far the log is committed.
   read(2, 1, 2);
   ASSERT_NE(last_to<ClientRequest>(2), nullptr);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 2));
@@ -1110,8 +1114,9 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   append_and_commit(2, 2);
   expect_answer(2, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(2)->age, Duration(0));
-  // These tokens do not fit the log of this group, as if they came from another group. The first
-  // token names entry 1 with a wrong term, and the second one names an entry that does not exist.
+  // These two reads ask for a state that includes an entry which is not in this group's log. The
+  // first names entry 1 with the wrong term 9. The second names entry 7, which does not exist. A
+  // client could have got such values from another group.
   read(3, 9, 1);
   read(4, 1, 7);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 2));
@@ -1142,8 +1147,8 @@ TEST_F(NodeTest, WithoutALeaderOnlyAStaleReadIsAnswered) {
   EXPECT_EQ(answer(3)->age, clock_.now_ - read_at);
   request(4, QueryRequest{.query = get_query("hits"), .stale = true});
   expect_answer(4, Outcome::kOk, Reason::kNone);
-  // This client accepts an old value, as long as it includes log entry 2. The node does not have
-  // entry 2, so it must refuse the read.
+  // This client accepts a stale value, but only from a node that has applied the log up to entry 2.
+  // This node does not have entry 2, so it must refuse the read.
   request(5, QueryRequest{get_query("hits"), {Term(1), LogIndex(2)}, true});
   expect_answer(5, Outcome::kNotApplied, Reason::kNotLeader);
 }
@@ -1180,8 +1185,9 @@ TEST_F(NodeTest, AForwardedWriteIsNeverSaidToBeNotApplied) {
 // expired. The follower must report "unknown" to the client, because an earlier attempt through
 // another node may have succeeded.
 //
-// The exception is kRefused, which means that the counter would go out of bounds. Every attempt
-// gets this same result, so the follower can report "rejected".
+// The exception is kRefused: the counter would go out of bounds. The session remembers this result
+// and gives it to every attempt. So no attempt has succeeded, and the follower can report
+// "rejected".
 TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
   start();
   follow(3);
@@ -1255,8 +1261,8 @@ TEST_F(NodeTest, ForwardedRequestsAreGivenUpWhenAnotherLeads) {
   EXPECT_NE(last_to<ClientRequest>(2), nullptr);
 }
 
-// A follower must ignore an answer to a forwarded request if it does not come from the leader.
-// Otherwise, any node could claim that an increment was applied.
+// When a follower has forwarded a request to the leader, it must ignore answers from any other
+// node. Otherwise, any node could claim that an increment was applied.
 TEST_F(NodeTest, OnlyTheLeaderAnswersForwardedRequests) {
   start();
   follow(3);
@@ -1280,7 +1286,7 @@ TEST_F(NodeTest, AnswersMayComeInAnyOrderAndTwice) {
     receive(3, success(passed[i], static_cast<int64_t>(i)));
   }
   for (const uint64_t id : {1u, 2u, 3u}) {
-    // answer() also fails the test if the node has answered a request twice.
+    // Each request must have exactly one answer. If it has two, answer() itself fails the test.
     ASSERT_NE(answer(id), nullptr);
     EXPECT_EQ(value(id), static_cast<int64_t>(id) - 1);
   }
@@ -1381,8 +1387,8 @@ TEST_F(NodeTest, APieceIsFilledOverSeveralStepsThatComeAtOnce) {
   node_->wake();
   EXPECT_FALSE(storage_.snapshot_call_) << "some 4 KiB are not read in one step";
   EXPECT_EQ(clock_.deadline_, clock_.now_);
-  // The node applies more increments while it builds the rest of the snapshot's first piece. They
-  // must not appear in the snapshot, which must show the state at the moment when it was begun.
+  // The node applies more increments while it is still building the snapshot. These increments must
+  // not appear in the snapshot, which must show the state at the moment when the node began it.
   increment_until(24);
   ASSERT_TRUE(storage_.snapshot_call_);
   EXPECT_GT(clock_.deadline_, clock_.now_);
@@ -1571,9 +1577,9 @@ TEST_F(NodeTest, AnEntryHasSoManyIncrementsAtTheMost) {
   for (uint64_t i = 1; i <= 5; ++i) EXPECT_EQ(value(i), static_cast<int64_t>(i));
 }
 
-// The leader packs many increments into one log entry, but begins a new entry after 16 KiB. This
-// ensures that several entries fit into each log file. The test uses long counter names to reach
-// the limit quickly.
+// The leader packs many increments into one log entry, but begins a new entry after 16 KiB, so that
+// an entry stays much smaller than a log file. The test uses long counter names to reach the limit
+// quickly.
 TEST_F(NodeTest, AnEntryHasSoManyBytesAtTheMost) {
   lead_with_session();
   for (uint64_t i = 1; i <= 64; ++i) {
@@ -1632,8 +1638,8 @@ TEST_F(NodeTest, AllIncrementsOfAnEntryThatIsRefusedAreToldSo) {
 
 // ---- A follower acknowledges entries before it applies them
 
-// Plays n2, the leader: sends entry `index`, and reports that all entries up to `commit` are
-// committed.
+// Gives the node under test an append from its leader, n2. The append contains the entry `index`,
+// and says that all entries up to `commit` are committed.
 void NodeTest::append_and_commit(uint64_t index, uint64_t commit) {
   AppendRequest append;
   append.term = Term(1);
@@ -1701,9 +1707,9 @@ TEST_F(NodeTest, ALeaderAppliesAtOnceForSomebodyWaits) {
   expect_answer(1, Outcome::kOk, Reason::kNone);
 }
 
-// A follower normally waits a little before it applies committed entries. But a client that asks
-// for a read index, as the Redis front end does, is waiting to read these entries. The follower
-// must then apply them at once.
+// A follower normally waits a little before it applies committed entries. Here, a client wants to
+// read the follower's state directly, as the Redis server does, and announces this with a
+// ReadIndexRequest. The follower must then apply the entries that this read needs at once.
 TEST_F(NodeTest, AFollowerWhoseStateIsReadAppliesAtOnce) {
   start();
   follow(2);
@@ -1770,8 +1776,8 @@ TEST_F(NodeTest, ALatePieceOfAnOlderSnapshotIsNothingOnceANewerOneIsInstalled) {
   node_->wake();
   ASSERT_TRUE(storage_.finishing_);
   storage_.complete_snapshot();
-  // A piece of the older snapshot arrives in the same step in which the node installs the newer
-  // one.
+  // The node now wakes up with two things to handle at once: the newer snapshot is ready to be
+  // installed, and a piece of the older one has arrived.
   receive(2, older);
   EXPECT_TRUE(noted(NoteKind::snapshot_installed));
   EXPECT_FALSE(storage_.snapshot_call_);

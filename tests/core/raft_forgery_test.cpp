@@ -1,6 +1,5 @@
-// Tests Raft against forged messages, which no correct node sends, and against disks that lose
-// durable data. In all these cases, the nodes must keep running and must still be able to elect a
-// leader.
+// Tests how Raft copes with forged messages, and with disks that lose durable data. In both cases,
+// the nodes must keep running and must still be able to elect a leader.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -17,8 +16,8 @@ using namespace std::chrono_literals;
 
 constexpr uint64_t kMax = UINT64_MAX;
 
-// Lets the group run for the time `within`. Returns true if it then has a leader that can commit an
-// entry.
+// Runs the group until the duration `within` has passed. Returns true if the group then has a
+// leader that can commit an entry.
 bool serves(RaftCluster& cluster, Duration within) {
   cluster.run(within);
   const NodeNumber leader = cluster.leader();
@@ -42,8 +41,8 @@ class RaftForgery : public ::testing::Test {
     three.expect_forgery();
     three.inject({endpoint_of(NodeId(from)), endpoint_of(NodeId(to)), std::move(message)});
   }
-  // Returns an answer that fits the newest append request of n1. Tests change some of its fields to
-  // forge an answer.
+  // Returns a plausible answer to an append request that the leader n1 has just sent. Tests change
+  // some of its fields to forge an answer.
   AppendReply answer() const {
     AppendReply reply;
     reply.term = three.raft(1).term();
@@ -122,9 +121,9 @@ TEST_F(RaftForgery, ALeaderIgnoresAnswersToWhatItNeverSent) {
   EXPECT_TRUE(serves(three, 1s));
 }
 
-// Each reply of a follower carries a timestamp, from which the leader knows when they last had
-// contact. Here, n2 forges a timestamp far in the future. The leader must not believe it, or it
-// would never step down after losing contact with its followers.
+// Each reply of a follower carries a timestamp, which tells the leader when it last had contact
+// with that follower. Here, n2 forges a timestamp far in the future. The leader must not believe
+// it, or it would never step down after losing contact with its followers.
 TEST_F(RaftForgery, AnAnswerFromTheFutureIsNoContact) {
   AppendReply reply = answer();
   reply.success = true;
@@ -227,8 +226,8 @@ TEST_F(RaftForgery, ALeaderNoticesThatAFollowerHasLostEntries) {
   EXPECT_EQ(three.commit(1), three.log_terms(1).size()) << "n1 and n2 are a quorum";
 }
 
-// An acknowledgement that n2 sent before it lost the entries arrives late. The leader must ignore
-// it, because n2 no longer has these entries.
+// n2 acknowledges an entry, and then loses it in a crash. The acknowledgement reaches the leader
+// only after the leader has learned of the loss. The leader must ignore it.
 TEST_F(RaftForgery, AnAcknowledgementFromBeforeTheLossDoesNotCount) {
   three.isolate(3);
   three.propose(1, "b");
@@ -250,8 +249,9 @@ TEST_F(RaftForgery, AnAcknowledgementFromBeforeTheLossDoesNotCount) {
   EXPECT_EQ(three.noted(1, NoteKind::reply_before_damage), 1u);
 }
 
-// The network reorders two messages of n2: an old refusal arrives after a newer acknowledgement.
-// The leader must not conclude from the refusal that n2 has lost entries.
+// n2 first refuses an append because it lacks an entry, and later acknowledges this entry. The
+// network delivers the refusal after the acknowledgement. The leader must not conclude that n2 has
+// lost the entry.
 TEST_F(RaftForgery, ARefusalThatWasOvertakenIsNoLoss) {
   three.isolate(3);
   three.propose(1, "b");

@@ -340,8 +340,8 @@ void RaftCluster::step(NodeNumber number, std::vector<Input> inputs) {
     const Output before = output_;
     const uint64_t synced = finish_writes(node, SIZE_MAX);
     step_once(node, {Synced{synced}});
-    // The extra step above has overwritten output_. Restore the list of refused inputs, because the
-    // caller still needs it.
+    // Reporting the sync took an extra step, which has overwritten output_. Restore the list of
+    // inputs that Raft refused in the original step, because the caller still needs it.
     output_.refused = before.refused;
   }
 }
@@ -418,8 +418,8 @@ void RaftCluster::take_persist(Node& node) {
   node.writes.push_back(std::move(write));
 }
 
-// Adds a description of sent messages to the narration. If the same message goes to several nodes,
-// they share one line.
+// Describes the sent messages in the text that take_narration() returns, one line for each message.
+// A message that goes to several nodes gets only one line.
 void RaftCluster::narrate_sends(const Node& node, const std::vector<Envelope>& envelopes,
                                 const std::string& verb) {
   for (size_t i = 0; i < envelopes.size();) {

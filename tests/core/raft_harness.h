@@ -63,8 +63,8 @@ class RaftCluster {
   void boot(NodeNumber node, HardState hard_state, const std::vector<uint64_t>& terms);
   // Restarts `node` with a new disk that contains `media`.
   void boot(NodeNumber node, Media media);
-  // Crashes `node`. The oldest `writes_kept` of its incomplete writes survive on the disk. The
-  // others are lost.
+  // Crashes `node`. Its incomplete writes are lost, except for the oldest ones: `writes_kept` says
+  // how many of them survive on the disk.
   void crash(NodeNumber node, size_t writes_kept = 0);
   // Starts a stopped node. It recovers the data on its disk.
   void start(NodeNumber node);
@@ -78,8 +78,8 @@ class RaftCluster {
 
   // From now on, writes of `node` become durable only when the test calls sync().
   void hold_syncs(NodeNumber node) { find(node).sync_at_once = false; }
-  // Completes all pending writes of `node`. From now on, its writes become durable without a call
-  // of sync().
+  // Completes all pending writes of `node`. From now on, each of its writes becomes durable
+  // immediately, so the test need not call sync().
   void sync_at_once(NodeNumber node);
   // Makes the oldest `count` pending writes of `node` durable, and tells the node about all of them
   // in one step.
@@ -96,8 +96,9 @@ class RaftCluster {
   // Advances the clock to the node's next deadline, and wakes the node. For a follower or
   // candidate, this deadline is its election timeout.
   void timeout(NodeNumber node);
-  // Advances the clock of `node` until it no longer relies on its old leader, and is willing to
-  // vote for another node. This is not long enough for the node to begin an election itself.
+  // Advances the clock of `node` until the node stops assuming that its leader is alive, and so is
+  // willing to vote for another node. The clock stops before the node would begin an election
+  // itself.
   void lapse(NodeNumber node);
   // Lets time pass on all nodes. Every message arrives immediately, in the order of sending.
   void run(Duration duration);
@@ -122,14 +123,15 @@ class RaftCluster {
   // Returns the messages that are in flight from `from` to `to`, oldest first. 0 means any node.
   std::vector<Envelope> in_flight(NodeNumber from, NodeNumber to) const;
   std::deque<Flight>& flights() { return flights_; }
-  // Delivers a message that is not in flight, such as a duplicate, a very late message or a forged
-  // one.
+  // Delivers `envelope` directly, without taking it from the simulated network. Tests use this for
+  // duplicates, very late messages and forged messages.
   void inject(const Envelope& envelope) { arrive(envelope); }
   // Returns the messages that were sent so far, newest last. Only the last few thousand messages
   // are kept.
   const std::deque<Envelope>& history() const { return history_; }
-  // Call this before a test forges messages. From now on, the harness no longer checks the Raft
-  // invariants, which forged messages can break. Only failed CHECKs still count as violations.
+  // Switches off the checks of the Raft invariants. Call this before a test forges messages,
+  // because these can break the invariants. A failed CHECK in the code under test still counts as a
+  // violation.
   void expect_forgery() { invariants_.expect_forgery(); }
 
   // ---- Requests of clients

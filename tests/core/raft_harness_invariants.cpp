@@ -147,8 +147,8 @@ void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
     return fail(fmt::format("{}: committed up to {}, but not what others did", who, commit));
   }
   if (commit <= committed_.size()) return;
-  // Only a leader may be the first to commit an entry. But it may step down in the same step, so
-  // also accept a node that was the leader before this step.
+  // Only a leader may be the first to commit an entry. But a single input can make a leader both
+  // commit and step down. So also accept a node that was the leader just before this input.
   if (!raft.is_leader() && !seen.leader) fail(who + ": a follower commits what no leader has");
   if (log[commit - 1].term != (raft.is_leader() ? raft.term() : seen.hard_state.term)) {
     fail(fmt::format("{}: commits {} of an older term by counting", who, commit));
@@ -240,8 +240,9 @@ void RaftInvariants::check_append_reply(NodeId from, NodeId to, const AppendRepl
     if (reply.success) fail(name(from) + " acknowledges to a node that does not lead");
     return;
   }
-  // A follower must not invent `round` and `sent_at`: it may only copy them from the leader's
-  // requests. So check that neither exceeds the highest value that it has received in this term.
+  // A follower's reply must copy the heartbeat round (`round`) and the sending time (`sent_at`)
+  // from one of the leader's requests. So neither may exceed the highest value that the follower
+  // has received in this term.
   const auto found = echoes_.find({from, reply.term});
   const Echo echo = found == echoes_.end() ? Echo{} : found->second;
   if (reply.round > echo.round_max || reply.sent_at > echo.sent_at_max) {

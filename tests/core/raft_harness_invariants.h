@@ -59,8 +59,9 @@ class RaftInvariants {
     bool leader = false;
     std::vector<Entry> log;
   };
-  // A log entry that some node has stored, together with the term of the entry before it. The check
-  // of Raft's Log Matching property compares other logs with these values.
+  // A log entry that some node has stored, together with the term of the entry before it. By Raft's
+  // Log Matching property, every log that has an entry with the same index and term must agree with
+  // both.
   struct Known {
     Entry entry;
     Term previous_term;

@@ -109,8 +109,8 @@ TEST_F(RaftPaper, RequestsOfAnOldTermAreRefused) {
   EXPECT_EQ(three.raft(2).leader(), kNoNode);
 }
 
-// A leader of an old term must learn about the newer term from a follower's answer, because the new
-// leader may be unable to reach it.
+// A follower must answer an outdated leader with the newer term. The outdated leader may have no
+// other way to learn that term, because it may be cut off from the new leader.
 TEST_F(RaftPaper, AnAppendOfAnOldTermIsAnsweredWithTheNewOne) {
   three.boot(2, at_term(5), {});
   send(three, 1, 2, append_request(4, {0, 0}));
@@ -312,8 +312,8 @@ TEST_F(RaftPaper, AnEmptyAppendAcknowledgesOnlyWhatItVerifies) {
 }
 
 // A follower may acknowledge only entries that it knows to match the current leader's log. Here,
-// its entry 2 comes from an earlier leader. So it must acknowledge only entry 1, although both
-// entries are on its disk.
+// the follower has two entries on its disk, but the new leader has confirmed only entry 1. So the
+// follower must not acknowledge entry 2.
 TEST_F(RaftPaper, ASyncAcknowledgesOnlyWhatThisLeaderVerified) {
   five.elect(3);
   five.propose(3, "a");
@@ -534,8 +534,8 @@ TEST_F(RaftPaper, APriorityThatCannotBeMetDisturbsLittle) {
     }
   }
   five.set_priority(5, 5);
-  // After each event, the harness checks the logs of all nodes. With sanitizers, this takes so long
-  // that these builds propose fewer entries.
+  // Propose fewer entries in builds with sanitizers. The harness checks the logs of all nodes after
+  // each event, and sanitizers make this very slow.
   const int proposed = static_cast<int>(effort(600));
   int accepted = 0;
   for (int i = 0; i < proposed; ++i) {
@@ -546,9 +546,9 @@ TEST_F(RaftPaper, APriorityThatCannotBeMetDisturbsLittle) {
   EXPECT_EQ(five.violation(), "");
 }
 
-// Followers normally refuse to vote just after they have heard from their leader. In a leadership
-// transfer they must vote anyway, because the leader itself wants the election. So n2 must be
-// elected at once, without a pre-vote.
+// The leader hands leadership over to n2, which must be elected at once and skip the usual pre-vote
+// round. Followers normally refuse to vote just after they have heard from their leader. Here they
+// must vote anyway, because the leader itself wants the election.
 TEST_F(RaftPaper, ATransferDisregardsTheProtectionOfTheLeader) {
   three.elect(1);
   three.forget_notes();
@@ -678,10 +678,11 @@ TEST_F(RaftPaper, AFollowerThatIsSilentOrDamagedTakesNothingEither) {
   EXPECT_TRUE(five.raft(1).lacks_room());
 }
 
-// A damaged follower normally needs only the committed entries to complete its repair. But if it
-// has also forgotten its vote, it needs the leader's whole log. It may have been a candidate before
-// the damage, and delayed votes could still elect it. Those votes were given for its old log, so
-// its new log must be at least as up to date.
+// A follower that has lost log entries normally needs only the committed ones back from the leader.
+// But if it has also forgotten its vote, it needs the leader's whole log.
+//
+// The reason is that it may have been a candidate, and delayed votes could still elect it. Those
+// votes were given for its old log, so its new log must be at least as up to date.
 TEST_F(RaftPaper, AFollowerThatHasForgottenItsVotesMustRestoreTheWholeLog) {
   for (const bool votes_lost : {false, true}) {
     RaftCluster cluster;
@@ -904,7 +905,7 @@ TEST_F(RaftPaper, ALeaderWithASlowDiskStepsDown) {
   EXPECT_EQ(three.role(1), Role::kFollower);
 }
 
-// ---- Not in the thesis: what the nodes do when the leader's process has ended
+// ---- Not in Ongaro's thesis on Raft: what the nodes do when the leader's process has ended
 
 TEST_F(RaftPaper, FollowersReplaceALeaderThatIsGoneWithoutATimeout) {
   five.elect(1);
@@ -940,8 +941,8 @@ TEST_F(RaftPaper, AFalseReportThatTheLeaderIsGoneChangesNothing) {
   // the other nodes for pre-votes, but they still hear from the leader, so they refuse.
   five.step(2, {PeerGone{NodeId(1)}});
   five.run(1s);
-  // Node 5 gets the same false report. But a message from the leader arrives before node 5 begins
-  // an election, so node 5 ignores the report.
+  // Node 5 is also told, wrongly, that the leader's process has ended. But a message from the
+  // leader arrives before node 5 begins an election, so node 5 keeps following the leader.
   five.step(5, {PeerGone{NodeId(1)}});
   five.advance(1, 100ms);
   five.deliver_all();
@@ -951,7 +952,7 @@ TEST_F(RaftPaper, AFalseReportThatTheLeaderIsGoneChangesNothing) {
   EXPECT_EQ(five.noted(5, NoteKind::election_timeout), 0u);
 }
 
-// ---- Not in the thesis: leases, with which a leader answers reads alone
+// ---- Not in Ongaro's thesis: leases, which let a leader answer reads without asking other nodes
 
 TEST_F(RaftPaper, ALeaderWithALeaseAnswersReadsAlone) {
   RaftCluster cluster({.lease = 1000ms});
@@ -965,9 +966,10 @@ TEST_F(RaftPaper, ALeaderWithALeaseAnswersReadsAlone) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
-// The followers wrongly believe that the leader's process has ended, and elect a new leader. The
-// old leader's lease still lets it answer reads alone. So the new leader must commit nothing until
-// this lease has expired.
+// The followers wrongly believe that the leader's process has ended, and elect a new leader. But
+// the old leader still has its lease: a period in which it answers reads without asking the
+// followers. These reads would miss new writes, so the new leader must commit nothing until the
+// lease has expired.
 TEST_F(RaftPaper, ANewLeaderCommitsNothingDuringTheLeaseOfTheOldOne) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
@@ -987,8 +989,8 @@ TEST_F(RaftPaper, ANewLeaderCommitsNothingDuringTheLeaseOfTheOldOne) {
 }
 
 // A leader with a lease answers reads on its own, so its successor must commit nothing until the
-// lease has expired. Every follower must therefore know about the lease. A follower that has
-// restarted must learn about it again from the next heartbeat.
+// lease has expired. Any follower may become the successor, so all of them must know about the
+// lease. A follower that has restarted must learn about it again from the next heartbeat.
 TEST_F(RaftPaper, ARestartedNodeLearnsOfTheLeaseAgain) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
@@ -1017,9 +1019,9 @@ TEST_F(RaftPaper, AfterATransferTheNewLeaderNeedNotWaitForALease) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
-// The leader asks node 2 to take over, but nothing happens. The request may only be delayed, so
-// node 2 could still become the leader at any moment. The old leader must therefore not use a lease
-// for reads during the rest of its term.
+// The leader asks node 2 to take over, but nothing happens. Perhaps the request is merely delayed,
+// so node 2 could still become the leader at any moment. For the rest of its term, the old leader
+// must therefore ask a quorum before it answers reads, instead of relying on a lease.
 TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);

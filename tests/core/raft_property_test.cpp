@@ -57,8 +57,8 @@ enum class Kind : uint8_t {
 // enum Kind.
 constexpr std::array<int, 23> kWeights = {30, 20, 4, 12, 4, 4, 1, 10, 2, 4, 14, 6,
                                           6,  3,  8, 10, 4, 1, 3, 3,  3, 2, 4};
-// The kinds of actions that disturb the group. Each run uses a random half of them, so that some
-// runs make much progress while others have many faults.
+// The kinds of actions that disturb the group. In each run, each kind is switched off with a
+// probability of 1/2. So some runs are calm and make much progress, while others have many faults.
 constexpr Kind kTroubles[] = {Kind::kDeliverAny, Kind::kDeliverTwice, Kind::kReplay,
                               Kind::kDrop,       Kind::kDropMany,     Kind::kAdvanceLong,
                               Kind::kTimeout,    Kind::kCrash,        Kind::kCut,
@@ -94,9 +94,9 @@ struct Action {
   uint64_t b;
 };
 
-// A list of random actions. If it makes the test fail, rapidcheck shortens it by trying to remove
-// one part at a time. `chunk` and `at` are the size and the position of the part that was removed
-// last.
+// A list of random actions. If the list makes the test fail, the library rapidcheck shortens it by
+// trying to remove one part at a time. The most recent attempt removed `chunk` actions, beginning
+// at position `at`.
 struct Actions {
   std::vector<Action> list;
   size_t chunk = 0;  // how many actions the last attempt removed; 0 at the start
@@ -150,8 +150,8 @@ Action action_of(uint64_t seed, uint64_t bits) {
   return {static_cast<Kind>(kind), draw(bits, 1), draw(bits, 2)};
 }
 
-// Counts what happened in all runs. The test uses these numbers to check that the runs were not
-// idle.
+// Counts the commits, elections and other events of all runs together. The test checks these
+// totals, because runs in which nothing happens would pass without proving anything.
 struct Totals {
   uint64_t committed = 0;
   uint64_t elections = 0;
@@ -165,7 +165,7 @@ struct Totals {
 class World {
  public:
   explicit World(const RaftCluster::Options& options) : cluster_(options) {
-    // From now on, disk writes complete only when an action says so.
+    // From now on, disk writes stay pending until one of the test's random actions completes them.
     for (NodeNumber i = 1; i <= cluster_.node_count(); ++i) cluster_.hold_syncs(i);
   }
 
@@ -188,8 +188,9 @@ class World {
       cluster_.start(i);
       cluster_.sync_at_once(i);
     }
-    // Give the group at least twelve election timeouts to settle on a leader. It may need several
-    // elections, because votes can split and old pre-votes can still unseat a leader.
+    // Give the group 24 s, which is at least twelve election timeouts, to settle on a leader. It
+    // may need several elections: votes can split, and pre-votes that were granted earlier can
+    // still start an election that unseats a new leader.
     cluster_.run(24s);
     if (!cluster_.violation().empty()) return cluster_.violation();
     if (!serves()) return "no leader long after all is well again";
@@ -378,7 +379,8 @@ uint64_t seed_count() {
   return text == nullptr ? effort(300) : std::strtoull(text, nullptr, 10);
 }
 
-// Generates random lists of actions. `seed` determines which kinds of actions are enabled.
+// Generates random lists of actions for the test, such as dropping a message or crashing a node.
+// `seed` determines which kinds of actions can occur.
 rc::Gen<Actions> actions_of(uint64_t seed) {
   const auto numbers =
       rc::gen::resize(effort(400), rc::gen::container<std::vector<uint32_t>>(
@@ -413,8 +415,9 @@ RC_GTEST_PROP(RaftProperty, NoInvariantBreaksInAShrinkableWorld, ()) {
   if (!wrong.empty()) fail(wrong);
 }
 
-// Shortening a failing list of 400 actions must take only a few attempts. Each attempt is a whole
-// test run, and a developer is waiting for the result.
+// When a list of random actions makes a test fail, the list is shrunk to the actions that matter.
+// Even for 400 actions, this must take only a few attempts. Each attempt is a whole test run, and a
+// developer is waiting for the result.
 TEST(RaftProperty, ALongListShrinksInFewRuns) {
   Actions actions;
   actions.list.assign(400, Action{Kind::kRun, 0, 0});

@@ -62,11 +62,11 @@ Duration parse_duration(const std::string& text) {
   return ms ? Duration(std::chrono::milliseconds(number)) : Duration(std::chrono::seconds(number));
 }
 
-// Runs the commands of one transcript. Each transcript has its own Raft group.
+// Runs the commands of one file in tests/core/transcripts. Each file gets its own Raft group.
 class Interpreter {
  public:
-  // Runs the commands of a block. Returns a description of what they caused, line by line. For an
-  // unknown command, the description is an error message.
+  // Runs a series of commands from a transcript file. Returns a description of what they caused,
+  // line by line. For an unknown command, the description is an error message.
   Words run(const std::vector<std::string>& commands) {
     Words lines;
     for (const std::string& command : commands) {
@@ -144,7 +144,8 @@ class Interpreter {
     return {};
   }
 
-  // Runs a command that affects a node, such as a crash. Returns false if there is no such command.
+  // Runs the command in `words` if it is one that affects a node, such as "crash". Returns false
+  // for any other command.
   bool move_node(const Words& words) {
     const std::string& verb = words[0];
     const NodeNumber node = words.size() > 1 ? node_in(words[1]) : 0;
@@ -184,7 +185,8 @@ class Interpreter {
     return true;
   }
 
-  // Runs a command that affects time or messages. Returns false if there is no such command.
+  // Runs the test script's command in `words` if it affects time or messages, such as "advance" or
+  // "drop". Returns false for any other command.
   bool move_message(const Words& words) {
     const std::string& verb = words[0];
     const Pair pair = words.size() > 1 ? pair_in(words[1]) : Pair{};
@@ -237,8 +239,8 @@ class Interpreter {
   std::map<std::string, std::vector<Envelope>> copies_;
 };
 
-// One block of a transcript file: some commands, the comment lines above them, and the output that
-// they are expected to produce.
+// One block of a transcript file: comment lines, then some commands, then the output that the
+// commands are expected to produce.
 struct Block {
   Words comments;
   Words commands;

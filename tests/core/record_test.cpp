@@ -122,9 +122,10 @@ RC_GTEST_PROP(RecordProperty, AnyBytesAreSafe, (const std::string& bytes)) {
 TEST(Record, ExampleInReadme) { EXPECT_EQ(readme_example("record"), hex_of(one_record("hits+5"))); }
 
 #ifndef TALLY_SANITIZED
-// Bytes::passing() is for short-lived data, such as the name in a request. It must not use the same
-// memory blocks as log entries, which live much longer. Otherwise, a single log entry could keep a
-// whole block of garbage in memory.
+// Bytes::passing() is for short-lived data, such as the name in a request. Small values share
+// memory blocks, and a block is freed only when all its values are gone. So short-lived data must
+// not share a block with log entries, which live much longer. Otherwise, a single log entry could
+// keep a whole block of dead values in memory.
 TEST(Bytes, WhatPassesDoesNotLieBesideWhatStays) {
   std::vector<Bytes> log;
   const void* passing = nullptr;

@@ -16,7 +16,8 @@
 namespace tally {
 namespace {
 
-// Executes a command, and returns the reply. It begins with "refused: " if the command was refused.
+// Executes a command, and returns the reply. If the command was refused, puts "refused: " in front
+// of the reply.
 std::string execute(Records& records, const std::string& command) {
   EXPECT_EQ(records.command_error(command), "");
   std::string reply;
@@ -79,8 +80,8 @@ TEST(Records, RefusesCommandsForRecordsThatHaveChanged) {
   EXPECT_EQ(execute(records, "merge hosts a@1 env=qa"), "version=3 count=1");
   EXPECT_EQ(execute(records, "delete hosts a@1"),
             "refused: the record 'a' was changed after version 1: it has version 3");
-  // The second command below deletes all records, provided that none has changed since version 2.
-  // Record `a` has version 3, so nothing may be deleted, not even `b`.
+  // "delete hosts {}@2" deletes all records, provided that none has changed since version 2. Record
+  // `a` has version 3, so nothing may be deleted, not even the unchanged record `b`.
   const uint64_t hash = records.hash();
   EXPECT_EQ(execute(records, "delete hosts {}@2"),
             "refused: the record 'a' was changed after version 2: it has version 3");
@@ -121,12 +122,12 @@ TEST(Records, LimitsTheWorkOfARequest) {
   const uint64_t hash = records.hash();
   EXPECT_TRUE(execute(records, "delete hosts {}").starts_with("refused: too many records"));
   EXPECT_TRUE(execute(records, "delete hosts {!n}").starts_with("refused: too many records"));
-  // This command would delete nothing, but it must be refused too, because it is too much work to
-  // find that out. It would have to compare 12,000 different values of `n`.
+  // No record has n < 0, so the next command would delete nothing. It must still be refused,
+  // because checking all 12,000 values of `n` is too much work.
   EXPECT_TRUE(execute(records, "delete hosts {n<0}").starts_with("refused: too many records"));
   EXPECT_EQ(records.hash(), hash);
-  // A query that reaches the limit of work is not refused, but stops early. `next` tells the client
-  // at which record to continue.
+  // A query that would take too much work is not refused, but stops early. `next` in the reply
+  // tells the client at which record to continue.
   EXPECT_TRUE(read(records, "select hosts {!n}").starts_with("version=12000 next=h"));
   // A selector with 400 more conditions takes longer to check for each record, so the query must
   // stop after fewer records.
@@ -162,8 +163,8 @@ TEST(Records, ChangesAFewRecordsOfALargeTableWithTheIndex) {
   EXPECT_TRUE(execute(records, "delete hosts {rack in (" + racks + ")}").ends_with(" count=120"));
 }
 
-// Changes records at random. A query that uses the index must find the same records as checking
-// each record with Selector.
+// Changes records at random, and finds matching records in two ways: with a query that uses the
+// index, and by testing every record. Both ways must give the same result.
 TEST(Records, FindsTheSameRecordsWithTheIndex) {
   Records records;
   const std::vector<std::string> selectors = {"a=0", "a in (0,1)", "a=1,b=2", "b in (0,1,2),!a",

@@ -24,8 +24,8 @@ struct Step {
   uint64_t count_max = 0;  // for kOpen and kAddOnce
   uint64_t key = 0;        // only for kAddOnce
   uint64_t origin = 0;     // only for kAddOnce
-  // Used by kAdd, kClose and kAddOnce. Here, `request.session` is not a real session id: 0 selects
-  // the newest session, 1 the one before it, and so on.
+  // The arguments of a kAdd, kClose or kAddOnce command. `request.session` is not a real session
+  // id: 0 selects the newest session, 1 the one before it, and so on.
   SessionIncrement request;
 };
 
@@ -40,7 +40,8 @@ void showValue(const Step& step, std::ostream& out) {
       step.request.session.number, step.request.sequence, step.request.first_outstanding);
 }
 
-// A simple implementation of the same rules, which predicts the results of the commands.
+// A second, simpler implementation of the replicated state. It predicts the result that the real
+// one must give for each command.
 class Model {
  public:
   Result apply(const Step& step, uint64_t now, uint64_t index) {
@@ -132,10 +133,10 @@ class Model {
     return answer_first(key.done, step.request, index);
   }
 
-  // Returns true if the table of idempotency keys has room for the key of `step`. To keep one
-  // client address from filling the table, an address that already holds N keys gets another one
-  // only if more than N places are free. Keys that were used only to ask for an outcome are counted
-  // separately.
+  // Returns true if the table of idempotency keys has room for the key of `step`. One client
+  // address must not fill the table. So an address that holds N keys gets another only if more than
+  // N places are free. N is counted separately for keys that came with a command, and for keys that
+  // a client has only asked about.
   bool has_room_for_key(const Step& step) const {
     if (keys_.size() >= step.count_max) return false;
     const auto held = static_cast<uint64_t>(std::ranges::count_if(keys_, [&](const auto& each) {
@@ -211,7 +212,8 @@ rc::Gen<SessionIncrement> requests() {
       rc::gen::set(&SessionIncrement::lower, bounds()),
       rc::gen::set(&SessionIncrement::upper, bounds()),
       rc::gen::set(&SessionIncrement::session,
-                   // One request in 16 uses a wrong session secret, so it must be refused.
+                   // Each of the 3 session numbers gets 16 of the 48 values. One of the 16 gives a
+                   // wrong session secret, so that request must be refused.
                    rc::gen::map(rc::gen::inRange<uint64_t>(0, 48),
                                 [](uint64_t bits) {
                                   return SessionId(bits % 3, {0, bits / 3 == 0 ? 1u : 0u});

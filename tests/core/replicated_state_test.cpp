@@ -15,8 +15,8 @@
 namespace tally {
 namespace {
 
-// Contains a replicated state of counters, and short functions that apply commands to it. Log time
-// is in nanoseconds, and advances only if a test changes it.
+// Contains a replicated state of counters, and short functions that apply commands to it. Each log
+// entry gets the timestamp `now_`, in nanoseconds. This time advances only if a test changes it.
 class ReplicatedStateTest : public ::testing::Test {
  protected:
   Result apply(EntryType type, Bytes data) {
@@ -76,10 +76,12 @@ TEST_F(ReplicatedStateTest, CountsFromZero) {
   EXPECT_EQ(value("other"), 0);
 }
 
-// Reads all counters whose names begin with a prefix, page by page, as a client does.
+// A fixture for tests that list the counters whose names begin with a prefix. It reads the list
+// page by page, as a client does.
 class CounterListTest : public ReplicatedStateTest {
  protected:
-  // Returns the next page. `after_` becomes the last name on it.
+  // Returns the next page of the list of counters, each as "name=value". Stores the last name in
+  // `after_`, so that the next call continues from there.
   std::vector<std::string> page(std::string_view prefix) {
     std::string reply;
     EXPECT_TRUE(state_.machine().read(list_query(prefix, after_), reply));
@@ -187,9 +189,10 @@ TEST_F(ReplicatedStateTest, RepeatedSequenceIsAnsweredNotExecuted) {
   EXPECT_EQ(hits(), 6);
 }
 
-// A command that reuses the sequence number of a different command must be rejected. It must not
-// get that command's stored answer. Otherwise, an attacker could use up a client's sequence numbers
-// in advance, and the client's increments would seem to succeed without being executed.
+// If a different command arrives with a sequence number that was already used, it must be rejected,
+// and must not get the answer stored for that number. Otherwise, an attacker could use up a
+// client's sequence numbers in advance. The client's increments would then seem to succeed without
+// being executed.
 TEST_F(ReplicatedStateTest, AnAnswerBelongsToOneCommand) {
   const SessionId session = opened();
   const Result first = add(session, 1, 0, 1, "junk");
@@ -324,10 +327,12 @@ TEST_F(ReplicatedStateTest, AnAddressWithoutRoomForKeysCanStillAskForAnOutcome) 
   EXPECT_EQ(send(4, {.delta = 1}), ok(2));
 }
 
-// An expired idempotency key stays in the table for a while. A new command with the same key takes
-// its place, and so must be executed even if the table is full. The node must not remove the old
-// key and then refuse the command. It would then wrongly report that no command with this key was
-// ever applied.
+// An expired idempotency key stays in the table for a while. A new command with the same key reuses
+// its place, and so must be executed even if the table is full.
+//
+// Suppose that the node removed the old key and then refused the command for lack of room. The key
+// would be forgotten too early, and a client that asked about the old command would be told that it
+// was never applied.
 TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 2), ok(1));
   EXPECT_EQ(add_once({0, 2}, {.delta = 1}, 1000, 2), ok(2));
@@ -527,11 +532,11 @@ class StateHashTest : public ReplicatedStateTest {
     swap();
     opened();
   }
-  // Exchanges the two states, so that the next commands change the other state.
+  // These tests compare two states, but commands always go to `state_`. Swapping it with `other_`
+  // lets a test send commands to the second state.
   void swap() { std::swap(state_, other_); }
-  // The hash of a state also covers its log index and the answers that its sessions remember. This
-  // function makes both equal in the two states, so that they cannot cause a difference between the
-  // hashes.
+  // Gives `state_` and `other_` the same log index, and the same stored answers in their sessions.
+  // The hash of a state includes these two things, and the tests want to compare only the rest.
   void forget_answers() {
     for (int i = 0; i < 2; ++i) {
       while (state_.applied_index() < LogIndex(10)) noop();

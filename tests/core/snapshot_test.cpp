@@ -16,8 +16,8 @@
 namespace tally {
 namespace {
 
-// Creates a random log. It uses only few counters and sessions, so that some counters return to 0,
-// some sessions expire, and some requests are repeated.
+// Creates a random log. Its values come from small ranges, so that special cases occur by chance:
+// counters return to 0, sessions expire, and requests are repeated.
 std::vector<Entry> random_log(uint64_t seed, uint64_t count) {
   std::vector<Entry> entries;
   std::vector<uint64_t> sessions;
@@ -187,9 +187,9 @@ TEST(Snapshot, ALaterFormatIsNamed) {
   EXPECT_NE(loader.add(piece).find("format 5"), std::string::npos);
 }
 
-// Snapshots are sent in pieces, with one round trip for each piece. Even if the configured piece
-// size is a single byte, a piece must hold at least one whole item, such as a session. Otherwise,
-// sending a snapshot would be far too slow.
+// A snapshot is a list of items, such as one for each client session. It is sent in pieces, with
+// one round trip for each piece. Even if the configured piece size is a single byte, a piece must
+// hold at least one whole item. Otherwise, sending would be far too slow.
 TEST(Snapshot, APieceHasRoomForAWholeItem) {
   ReplicatedState state = counter_state();
   state.apply({LogIndex(1), Term(1), LogTime(1), EntryType::kCommand, open_data()});

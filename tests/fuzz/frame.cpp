@@ -62,8 +62,9 @@ std::string net_frame(std::string_view payload) {
   return bytes.append(payload);
 }
 
-// Builds a frame with correct checksums from `data`. The first three bytes are the type, the size
-// of the body and the number of entries. The remaining bytes are the body and the entries.
+// Builds a frame with correct checksums from `data`. The first three bytes of `data` give the
+// message type, the size of the body and the number of log entries. The rest of `data` becomes the
+// body and the entries.
 std::string core_frame(std::string_view data) {
   if (data.size() < 3) return {};
   std::string bytes;

@@ -1,5 +1,5 @@
-// Fuzz target for the HTTP port for labelled records. `./dev fuzz http` builds and runs it. The
-// input is what a client sends on one connection.
+// Fuzz target for the HTTP interface through which clients read and write records. The input is
+// what a client sends on one connection. `./dev fuzz http` builds and runs the target.
 #include "net/server/http.h"
 
 #include <cstddef>

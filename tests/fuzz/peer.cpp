@@ -161,8 +161,8 @@ class PeerFuzz {
     forge({endpoint_of(NodeId(from)), endpoint_of(NodeId(target_->id())), message()});
   }
 
-  // Sends a forged message to the target. Messages that cannot be encoded and decoded are left out,
-  // because on a real network they would never reach a node.
+  // Sends a forged message to the node under test. The message is encoded and decoded first. If
+  // that fails, it is dropped, because on a real network it would never reach a node.
   void forge(const Envelope& envelope) {
     std::string bytes;
     encode_frame(envelope, kForgedGroup, bytes);
@@ -259,9 +259,10 @@ class PeerFuzz {
                        .operation = CloseSessionRequest{SessionId(1'000'000)}}});
   }
 
-  // Checks that the group serves requests again after the attack. It gets one minute, plus as much
-  // time as the attack took. The extra time is needed because the attack may have driven one node's
-  // term up, and the other nodes can take equally long to catch up.
+  // Checks that the group serves requests again once the forged messages have stopped. The time
+  // limit is one minute plus the duration of the attack. Forged messages may have raised one node's
+  // term throughout the attack. Terms can rise only at a limited rate, so the other nodes may need
+  // just as long to catch up.
   void expect_service() {
     served_ = false;
     const Time until = now_ + (now_ - kBegin) + std::chrono::seconds(60);

@@ -69,8 +69,8 @@ void parse_split(std::string_view bytes) {
   CHECK(whole_seen == split_seen && whole_failed == split_failed);
 }
 
-// Takes the place of the node behind the front end. It executes no commands: the fuzzer's input
-// decides the outcome and the value of each answer.
+// A fake node to which the Redis server passes its requests. It executes no commands: the fuzzer's
+// input decides the outcome and the value of each answer.
 class FuzzOwner final : public RedisOwner {
  public:
   explicit FuzzOwner(std::string_view bytes) : bytes_(bytes) {}
@@ -109,7 +109,8 @@ class FuzzOwner final : public RedisOwner {
   std::deque<Envelope> requests_;
 };
 
-// Sends the bytes to the front end through a socket, in two parts, and then closes the connection.
+// Sends the bytes to a RedisServer through a socket, and then closes the connection. The bytes are
+// sent in two halves, so that the server also has to handle incomplete commands.
 void serve(std::string_view bytes) {
   int ends[2];
   CHECK(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends) == 0);

@@ -1,6 +1,6 @@
-// Tests Batching, which helps a leader to commit requests in large batches. It decides when the
-// leader reads new requests from its clients, and how long the leader waits for more before it
-// proposes them.
+// Tests the class Batching, which helps a leader to commit requests in large batches. The class
+// decides when the leader reads from its clients, and how long it collects requests before it
+// appends them to the log.
 #include "net/server/batching.h"
 
 #include <gtest/gtest.h>
@@ -29,8 +29,9 @@ class BatchingTest : public testing::Test {
                        .committed = LogIndex(committed),
                        .applied_count = committed});
   }
-  // Simulates a batch of `count` requests that takes 500 microseconds to commit. If Batching then
-  // waits for the clients to send their next requests, `back` of them do so in time.
+  // Simulates a batch of `count` requests that takes 500 microseconds to commit. After the commit,
+  // batching_ may decide to wait for more requests. If it does, `back` new requests arrive while it
+  // waits.
   void batch(uint64_t count, uint64_t back) {
     now_ += microseconds(10);
     turn(now_, last_ + count, last_);
@@ -51,8 +52,8 @@ TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
   EXPECT_EQ(batching_.deaf_until(), Time::min());
   turn(microseconds(0), 110, 100);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
-  // The leader does not read from its clients until the time deaf_until(). A message from another
-  // node must not postpone this time.
+  // The leader stops reading from its clients until deaf_until(), so that their requests form a
+  // larger batch. A message from another node must not make this pause longer.
   turn(microseconds(300), 115, 105, /*heard=*/false);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.keeps());
@@ -96,9 +97,9 @@ TEST_F(BatchingTest, NeverWaitsLongerThanItLeavesClientsAlone) {
   EXPECT_EQ(batching_.keeps_until(), kStart + microseconds(902'000));
 }
 
-// After a commit, the leader waits for each client that it has answered to send its next request.
-// Here, one log entry contains 40 increments, so it must wait for 40 requests, and not just for
-// one.
+// After a commit, the leader expects one new request for each command that it has just answered,
+// and waits briefly for them. Here, one log entry contains 40 commands, so the leader must wait for
+// 40 requests, and not just for one.
 TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
   const auto turn_with = [&](uint64_t last, uint64_t committed, uint64_t applied_count) {
     batching_.on_turn({.began = kStart,
@@ -168,8 +169,8 @@ TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // Now all clients send their next requests in time, so Batching must go back to waiting for them
-  // after every batch.
+  // From now on, all ten clients send their next requests promptly. Waiting for these requests is
+  // useful again, so the leader must go back to waiting after every batch.
   for (int i = 0; i < 64; ++i) batch(10, 10);
   EXPECT_TRUE(waited_);
   batch(10, 10);

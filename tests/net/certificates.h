@@ -22,9 +22,9 @@ class Certificates {
   }
   ~Certificates() { std::filesystem::remove_all(home_); }
 
-  // Returns the path of a directory with a certificate, such as "good/node1" or "foreign/client".
-  // The part before the slash names the certificate authority. Each authority has certificates for
-  // node1, node2, node3, client and admin.
+  // Returns the path of the directory that holds the certificate `name`. A name has the form
+  // "AUTHORITY/OWNER", such as "good/node1" or "foreign/client". Each certificate authority has
+  // certificates for the owners node1, node2, node3, client and admin.
   std::string path(const std::string& name) const {
     static const std::map<std::string, std::string> kArguments = {
         {"good", ""},

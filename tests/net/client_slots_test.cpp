@@ -10,11 +10,12 @@
 namespace tally {
 namespace {
 
-// Lets clients connect and disconnect. Each test chooses its own numbers for the clients.
+// A fixture that lets clients connect and disconnect. A client is identified by a number, which the
+// test can choose freely.
 class ClientSlotsTest : public testing::Test {
  protected:
-  // Connects `client` from the address `origin`. Returns false if there is no room for it. If
-  // another client has to make room, that client is disconnected.
+  // Connects `client` from the address `origin`. If all slots are taken, another client may be
+  // disconnected to make room. Returns false if no room can be made.
   bool come(uint64_t client, uint64_t origin) {
     const ClientSlots::Room room = slots_.find_room(Origin(origin));
     if (!room.found) return false;
@@ -30,8 +31,8 @@ class ClientSlotsTest : public testing::Test {
 
   ClientSlots slots_{4, 0};
   std::map<uint64_t, ClientSlots::Slot> clients_;
-  // The client that the last call of come() has disconnected, to make room for the new client.
-  // Empty if there was a free slot.
+  // The client that was disconnected to make room when the newest client connected. Empty if there
+  // was a free slot.
   std::optional<uint64_t> displaced_;
 };
 
@@ -49,9 +50,9 @@ TEST_F(ClientSlotsTest, OthersGetAPlaceFromTheAddressWithTheMost) {
   EXPECT_EQ(displaced_, 2u) << "the client that has been silent for longest";
   EXPECT_TRUE(come(6, 9));
   EXPECT_EQ(displaced_, 3u);
-  // All four connections are in use: address 7 has two, and addresses 8 and 9 have one each. This
-  // is as fair as possible, so none of them gets another connection. But a new address must still
-  // get one.
+  // All four slots are in use: IP address 7 has two connections, and addresses 8 and 9 have one
+  // each. This is as fair as possible, so none of them gets another connection. But a new address
+  // must still get a slot, which is taken away from address 7.
   EXPECT_FALSE(come(7, 8));
   EXPECT_FALSE(come(7, 7));
   EXPECT_TRUE(come(7, 10));

@@ -47,9 +47,9 @@ TEST_F(HeldSessionsTest, RequestsWithoutAnAnswerCount) {
   EXPECT_TRUE(open(1));
 }
 
-// Clients from 10,000 addresses each open one session, which then ends. HeldSessions must clean up
-// these sessions even though no address ever reaches its limit. Otherwise, its memory would grow
-// with every new address.
+// Clients from 10,000 addresses each open one session, which then ends. HeldSessions must forget
+// the ended sessions without waiting for an address to reach its limit of three sessions.
+// Otherwise, its memory would grow with every new address.
 TEST_F(HeldSessionsTest, ManyAddressesComeAndGo) {
   for (uint64_t origin = 1; origin <= 10'000; ++origin) {
     EXPECT_TRUE(open(origin));

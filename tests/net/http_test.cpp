@@ -45,7 +45,8 @@ std::string free_address() {
   return address;
 }
 
-// Runs an HTTP server that answers each request with its method, its address and its body.
+// Runs an HTTP server that echoes requests: each answer contains the request's method, path, query
+// string and body.
 class HttpServerTest : public ::testing::Test {
  protected:
   void SetUp() override { ASSERT_EQ(server_.start(address_), ""); }

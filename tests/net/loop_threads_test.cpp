@@ -57,15 +57,15 @@ TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
         });
         EXPECT_FALSE(kept);
         back = true;
-        // Returning false would normally end the event loop. Here it has no effect, because the
-        // other thread has taken over the loop.
+        // Returning false would normally end the event loop. Here it has no effect, because a
+        // second thread took over the loop while this thread was blocked.
         return false;
       }
     } else {
       EXPECT_NE(std::this_thread::get_id(), stuck);
       if (others == 0) taken_over = monotonic_now();
-      // The first thread is still blocked, so this thread must not be allowed to block too. Nobody
-      // would be left to run the event loop.
+      // The first thread is still blocked, so this thread must not be allowed to block. If both
+      // were blocked, no thread would be left to run the event loop.
       if (others < 3) {
         EXPECT_FALSE(threads.may_block());
       }
@@ -85,7 +85,8 @@ void wait_for(const std::atomic<bool>& flag) {
 }
 
 // run() must not return while a thread is still blocked. Here, the two threads take turns to block.
-// The first thread ends the event loop while the second one is blocked, and must then wait for it.
+// The first thread ends the event loop while the second one is blocked, so run() must wait for the
+// second thread.
 TEST(LoopThreads, EndsOnlyWhenTheOtherThreadIsBack) {
   LoopThreads threads(milliseconds(2));
   const std::thread::id first = std::this_thread::get_id();
@@ -114,8 +115,8 @@ TEST(LoopThreads, EndsOnlyWhenTheOtherThreadIsBack) {
     }
     return true;
   });
-  // run() must not return before the blocked thread is back. That thread may still use objects that
-  // the caller destroys after run().
+  // run() must not return until the thread that called block() has finished. That thread may still
+  // use objects that the caller destroys after run().
   EXPECT_TRUE(returned);
 }
 

@@ -141,9 +141,11 @@ TEST_F(NodeFileTest, AFileWithoutAKeyGetsOne) {
   ASSERT_EQ(file.load(directory_), "");
   const std::string proof = file.prove_batch(7);
   EXPECT_TRUE(file.is_proven(9, "made with a lost key"));
-  // The file had no signing key, so load() has created one. store_members() must not save it yet.
-  // Once the key is saved, the node rejects the older reports in which its peers tell it how long
-  // its log once was. So the node must save that length at the same time, which only
+  // The file had no signing key, so load() has created one. store_members() must not save this key.
+  //
+  // The peers remember how long this node's log was, together with the node's signature. Once the
+  // new key is saved, the old signatures become invalid, and the node no longer believes those
+  // lengths. So the node must save the length itself together with the key, which only
   // store_batches() does.
   ASSERT_EQ(file.store_members({LogIndex(5), {{.id = NodeId(3), .directory_id = 0x33}}}), "");
   NodeFile again;
@@ -184,9 +186,9 @@ TEST_F(NodeFileTest, ANewNodeAcceptsEveryPeerUntilItIsAMember) {
   EXPECT_FALSE(file.accepts(NodeId(3), 0x44, /*peer_was_added=*/true));
 }
 
-// The line `batch` in the file NODE shows that the node once had a log. If somebody removes the
-// line, the file must be rejected. Otherwise, a node that has lost its log would think that it has
-// never run.
+// The file named NODE has a line such as "batch: 5", which says that the node has written at least
+// 5 batches to its log. If somebody removes this line, the file must be rejected. Otherwise, a node
+// that has lost its log would think that it has never run.
 TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
   std::string text = read();
   const std::string began = "batch: 5\n";
@@ -195,8 +197,8 @@ TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
 }
 
 // `tallyctl unsafe-recover` makes one node the only member of its group. The former members must
-// stay locked out, even if a new member later reuses one of their node ids. So the node remembers
-// them by the ids of their data directories.
+// stay locked out, even if a new member later reuses one of their node ids. So the node recognises
+// each former member by another id: the random one that is stored in that member's data directory.
 TEST_F(NodeFileTest, ANodeThatWasLeftBehindIsRecognisedByItsDirectory) {
   const Member self{.id = NodeId(1), .directory_id = 0x1234};
   const Member added{.id = NodeId(3), .directory_id = 0x4712};

@@ -1,5 +1,6 @@
-// Tests how HTTP requests are translated into commands and queries for labelled records.
-// tests/cluster/records_test.py tests the server with real nodes.
+// Tests how HTTP requests are translated into commands and queries for Records, the state machine
+// that stores records with labels such as env=prod. tests/cluster/records_test.py tests the HTTP
+// server with real nodes.
 #include "net/records/records_server.h"
 
 #include <fmt/format.h>
@@ -11,7 +12,8 @@
 namespace tally {
 namespace {
 
-// Returns the command or query, or the HTTP status code of the error.
+// Translates an HTTP request into a command or query for the state machine, such as "select t a".
+// If the request is invalid, returns the HTTP status code as text instead.
 std::string translate(std::string_view method, std::string_view address,
                       std::string_view body = "") {
   const std::string_view path = address.substr(0, address.find('?'));

@@ -1,5 +1,5 @@
-// Tests the front end for Redis clients. The clients are connected through socket pairs. The test
-// plays the node behind the front end.
+// Tests RedisServer, the part of a node that serves Redis clients. The clients are connected
+// through socket pairs. The rest of the node is faked by the test.
 #include <gtest/gtest.h>
 #include <poll.h>
 #include <sys/socket.h>
@@ -34,8 +34,8 @@ class RedisTest : public testing::Test, protected RedisOwner {
     server_ = std::make_unique<RedisServer>(loop_, config_, owner);
   }
 
-  // ---- Functions that take the place of the node behind the front end. Requests are answered in
-  // their order, but only when the test calls serve_one() or serve().
+  // ---- Functions that take the place of the node to which the Redis server sends its requests.
+  // Requests are answered in order, but only when the test calls serve_one() or serve().
 
   void on_redis_request(Envelope&& envelope) override { requests_.push_back(std::move(envelope)); }
   const ReplicatedState& redis_state() const override { return state_; }
@@ -89,7 +89,8 @@ class RedisTest : public testing::Test, protected RedisOwner {
     step();
   }
 
-  // ---- The event loop. A test can move the clock forward.
+  // ---- Running the event loop. The server sees the real time plus `skipped_`, so a test can skip
+  // ahead in time.
 
   void step() {
     for (int i = 0; i < 4; ++i) loop_.turn(Time::min());
@@ -98,8 +99,8 @@ class RedisTest : public testing::Test, protected RedisOwner {
     server_->reply(now);
     server_->submit(now);
   }
-  // Takes the place of the node: executes and answers requests until the front end sends no more of
-  // them.
+  // Takes the place of the node: executes and answers the requests of the RedisServer until it
+  // sends no more.
   void serve() {
     step();
     while (!requests_.empty()) serve_one();
@@ -154,8 +155,8 @@ class RedisTest : public testing::Test, protected RedisOwner {
   Duration skipped_{0};  // how far the server's clock is ahead of the real time
   bool leads_ = true;
   std::string leader_address_;
-  // Set this to make reads wait. The fake node then gives each read a read index that lies this
-  // many entries beyond the last applied one.
+  // Set this to make reads wait. With the value 2, for example, the fake node tells each read to
+  // wait until two more log entries have been applied.
   uint64_t index_ahead_ = 0;
   std::deque<Envelope> requests_;
   std::unique_ptr<RedisServer> server_;
@@ -635,9 +636,10 @@ TEST_F(RedisTest, ASessionIdIsLongAndCannotBeGuessed) {
   EXPECT_EQ(counters_in(state_).value("a"), 0);
 }
 
-// The Redis front end sends all plain increments through one shared session. An attacker can guess
-// its number, but not its secret. The attacker must not be able to use up the session's sequence
-// numbers, because the increments of other clients would then be lost.
+// The Redis front end sends the INCR commands of all clients through one shared session. An
+// attacker can guess the session's number, but not its secret. The attacker must not be able to use
+// up the session's sequence numbers. Otherwise, later increments with these numbers would be
+// dropped as duplicates.
 TEST_F(RedisTest, AStrangerCannotMakeIncrementsVanish) {
   EXPECT_EQ(ask("INCR orders"), ":1\r\n");
   for (int sequence = 2; sequence < 64; ++sequence) {
@@ -648,10 +650,10 @@ TEST_F(RedisTest, AStrangerCannotMakeIncrementsVanish) {
   EXPECT_EQ(counters_in(state_).value("orders"), 50);
 }
 
-// A follower forwards a request, and the leader refuses it because of its session or sequence
-// number. The follower must tell the client two things:
-// - The outcome is UNKNOWN, because an earlier attempt may have been applied.
-// - Why the leader has refused the request, so that the client stops repeating it.
+// A follower forwards a request, and the leader refuses it because the session has expired or the
+// sequence number is wrong. The follower must tell the client two things:
+// - That the outcome is UNKNOWN, because an earlier attempt may have been applied.
+// - Why this attempt was refused, so that the client stops repeating it.
 TEST_F(RedisTest, AFollowerSaysWhyASequenceNumberIsWrong) {
   const std::string session = open_session();
   for (const auto& [reason, words] :

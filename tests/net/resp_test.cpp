@@ -142,8 +142,8 @@ RC_GTEST_PROP(Resp, AnySplitOfTheBytesGivesTheSameCommands, ()) {
     const size_t count = *rc::gen::inRange<size_t>(1, 9);
     held += bytes.substr(0, count);
     bytes.erase(0, std::min(count, bytes.size()));
-    // `need` is the number of bytes that the parser has asked for. Like a real connection, wait
-    // until they have all arrived before calling it again.
+    // As the real server does, call the parser again only when all the bytes that it has asked for
+    // (`need`) have arrived.
     if (held.size() < need) continue;
     take(held, kLimits, split);
     RespCommand command;

@@ -23,7 +23,8 @@ namespace {
 
 using testing::HasSubstr;
 
-// The IP addresses of two programs that connect to a node.
+// The IP addresses from which the tests pretend to connect: that of an unknown program, and that of
+// another node of the cluster.
 constexpr Origin kStranger(1);
 constexpr Origin kOtherNode(2);
 
@@ -113,8 +114,9 @@ TEST(Tls, WhatArrivesWithTheEndOfTheStreamIsNotLost) {
   client.stream.end(client.fd);
   ASSERT_TRUE(server.receive());
   EXPECT_EQ(server.received, "last words");
-  // The client has ended its TLS stream, but has not closed the socket. The socket must stay
-  // readable, so that the server reads once more and notices the end of the stream.
+  // The client has ended its TLS stream, but has not closed the connection. poll() must still
+  // report the server's socket as readable, so that the server reads once more and notices the end
+  // of the stream.
   pollfd readable{.fd = server.fd, .events = POLLIN, .revents = 0};
   EXPECT_EQ(poll(&readable, 1, 0), 1);
   EXPECT_FALSE(server.receive());
@@ -184,8 +186,9 @@ TEST(Tls, HandshakesWaitWhenTheyHaveTakenTheirTime) {
   EXPECT_TRUE(server.receive());
   EXPECT_FALSE(server.stream.has_tls());
   pollfd readable{.fd = server.fd, .events = POLLIN, .revents = 0};
-  // The server has postponed the handshake, because it has used up its time for handshakes. The
-  // socket must stay readable, so that the event loop comes back to it later.
+  // The server may spend only a limited time on handshakes in each iteration of the event loop.
+  // This time is used up, so it has postponed the handshake. The socket must stay readable, so that
+  // the loop comes back to it later.
   EXPECT_EQ(poll(&readable, 1, 0), 1);
   complete_handshake(client, server);
   EXPECT_FALSE(client.stream.is_shaking_hands()) << client.error << server.error;
@@ -199,8 +202,9 @@ TEST(Tls, OtherNodesDoNotWaitForTheHandshakesOfStrangers) {
   server.credentials.spend_handshake_time(kStranger, std::chrono::seconds(1));
   EXPECT_TRUE(server.receive());
   EXPECT_TRUE(server.stream.has_tls());
-  // Nodes have their own time limit for handshakes. Once they have used it up, they must wait just
-  // like strangers.
+  // The server spends only a limited time on handshakes in each iteration of its event loop. Known
+  // nodes have a separate allowance of this time. Once it is used up, their handshakes must wait,
+  // too.
   server.credentials.spend_handshake_time(kOtherNode, std::chrono::seconds(1));
   EXPECT_FALSE(server.credentials.has_handshake_time(kOtherNode));
 }

@@ -42,8 +42,8 @@ struct TlsSettings {
   bool allows_plain = false;
 };
 
-// The state that a test node keeps for one of its Raft groups. For simplicity, the data directory
-// has the same id as the node.
+// The state that a test node keeps for one of its Raft groups, including a temporary data
+// directory. For simplicity, `id` is used as the id of both the node and this directory.
 class TestGroup final : private TransportOwner {
  public:
   TestGroup(const std::string& name, uint64_t id, uint64_t node_count) {
@@ -129,12 +129,14 @@ class TestNode final {
     port_->flush();
   }
   TestGroup& group(size_t position) { return groups_[position]; }
-  // Returns the status that the first group of this node reports about one of the other nodes.
+  // Returns what this node reports about its peer at `position` in the list of peers. If the node
+  // hosts several Raft groups, the first one is asked.
   net::Status::Peer peer(int position = 0) const { return groups_[0].status().peers(position); }
   Transport& transport() { return *groups_[0].transport; }
   TlsCredentials& credentials() { return *credentials_; }
   const NodeFile& file() const { return groups_[0].file; }
-  // Returns the newest line that the port has written to this node's log.
+  // Returns the newest diagnostic message from this node's Port, the object that manages its
+  // connections.
   const std::string& last_event() const { return last_event_; }
 
  private:
@@ -147,7 +149,8 @@ class TestNode final {
 };
 
 // Connects to node 1, sends messages, and stores the answers for the test. It poses as the node
-// `claimed_node`, or as a client if this is 0. Nodes above 3 say that they joined the group later.
+// `claimed_node`, or as a client if this is 0. If `claimed_node` is above 3, it claims to have been
+// added to the original group of three.
 class Visitor final : private ConnectionOwner {
  public:
   Visitor(Loop& loop, const std::string& certificate, uint64_t claimed_node)
@@ -167,18 +170,19 @@ class Visitor final : private ConnectionOwner {
     EXPECT_EQ(connection_.connect(address_of(1), {credentials_.get(), NodeId(1)}), "");
   }
 
-  // Adds a message that the visitor sends when it is connected.
+  // Adds a message that this fake peer or client will send once it has connected. Returns the
+  // message, for the test to fill in.
   net::NetMessage& add_message() { return messages_.emplace_back(); }
-  // Adds a message that reports `members` as the members of the group. `index` is the index of the
-  // log entry that contains this list.
+  // Queues a message to the node under test, which says that the group consists of `members`.
+  // `index` is the index of the log entry that contains this list.
   void report(uint64_t index, const std::vector<Member>& members) {
     net::LogProgress& progress = *add_message().mutable_log_progress();
     progress.set_members_index(index);
     for (const Member& member : members) *progress.add_members() = to_message(member);
   }
 
-  // Makes this visitor send an additional handshake for `group`, as a node with several groups
-  // would do.
+  // Makes this fake node send an additional handshake for `group`, as a node that hosts several
+  // Raft groups would do.
   net::Hello& add_hello(const std::string& group) {
     messages_[0].set_group_id(name_id("counter"));
     messages_[1].set_group_id(name_id("counter"));
@@ -286,9 +290,10 @@ TEST_F(TransportTest, NodesWithCertificatesReachEachOther) {
   TestNode two(loop_, 2, {"good/node2"});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   EXPECT_FALSE(one.peer().without_tls() || two.peer().without_tls());
-  // A node limits the time that it spends on TLS handshakes. Even after a stranger has used up this
-  // time, node 1 must accept handshakes from node 2's address, 127.0.0.1. Otherwise, strangers
-  // could keep node 2 from reconnecting.
+  // A node limits the time that it spends on TLS handshakes, with one budget for unknown IP
+  // addresses and another for its peers. When an unknown address has used up its budget, node 1
+  // must still accept handshakes from node 2's address, 127.0.0.1. Otherwise, an attacker could
+  // keep node 2 from reconnecting.
   const Origin stranger(1);
   one.credentials().spend_handshake_time(stranger, std::chrono::seconds(1));
   EXPECT_FALSE(one.credentials().has_handshake_time(stranger));
@@ -318,8 +323,8 @@ TEST_F(TransportTest, AFalseReportDoesNotSeparateHonestNodes) {
 }
 
 // Node 4 is a new member, but node 1's log does not say so yet. Node 2 tells node 1 the truth about
-// node 4. Node 3 lies: it reports a wrong data directory for node 4, and invents many other
-// members. Node 1 must still let node 4 connect.
+// node 4. Node 3 lies: it invents many other members, and reports a wrong id for node 4's data
+// directory, so that the real node 4 looks like an impostor. Node 1 must still let node 4 connect.
 TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
   const std::vector<Member> real = {{.id = NodeId(4), .directory_id = 4, .address = address_of(4)}};
   std::vector<Member> invented;

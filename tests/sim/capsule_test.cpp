@@ -14,7 +14,8 @@ namespace {
 
 using RunVerdict = RunResult::Verdict;
 
-// This run fails because it exceeds the limit of 2000 events. This happens after the first fault.
+// A run that fails because it exceeds the limit of 2000 events. It reaches the limit only after
+// node 1 has crashed, because some tests need a fault before the failure.
 constexpr const char* kFailing =
     "seed: 5 params { duration_ms: 3000 event_count_max: 2000 network { loss_ppm: 10000 } } "
     "fault { kind: CRASH trigger { at_ms: 300 } target { node: 1 } duration_ms: 100 }";
@@ -122,8 +123,9 @@ TEST(Capsule, HasDivergedWhenTheRunWasAnotherOneBeforeTheFirstFault) {
   EXPECT_EQ(replay(capsule, run_of(capsule)), ReplayOutcome::kDiverged);
 }
 
-// Returns a copy of `capsule` with wrong hashes for event number `event` and all later events. A
-// replay will then seem to differ from the recorded run at exactly this event.
+// `capsule` is a saved failing run, with a hash for each of its events. Returns a copy in which the
+// hashes are wrong from event number `event` on. A replay will then seem to differ from the saved
+// run at exactly this event.
 Capsule parted_at(Capsule capsule, uint64_t event) {
   for (uint64_t i = event - 1; i < static_cast<uint64_t>(capsule.events()); ++i) {
     std::string& line = *capsule.mutable_marks(static_cast<int>(i / 64));
@@ -159,9 +161,9 @@ TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
   EXPECT_EQ(replay(parted_at(whole, first_fault - 1), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault + 1), result), ReplayOutcome::kGone);
-  // Imitate an old capsule, which has a hash only for every 64th event. The replay then cannot tell
-  // whether it still matched the recorded run when the first fault began. So it must report
-  // kDiverged, and must not claim that the failure is gone.
+  // Imitate a failing run that was saved in an older format, with a hash of the run only at every
+  // 64th event. The replay passes, but cannot tell whether it still matched the saved run when the
+  // first fault began. So it must report kDiverged, and must not claim that the bug is gone.
   Capsule old = parted_at(whole, first_fault + 1);
   old.clear_marks();
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);

@@ -1,5 +1,6 @@
-// Tests the simulator with systems other than Tally. The nodes in these tests are puppets: each
-// test decides what they report and send. tests/library_test.py tests a system that really counts.
+// Tests the simulator with systems other than Tally. The nodes in these tests have no logic of
+// their own: each test decides what they report and send. For a test with a working counter
+// service, see tests/library_test.py.
 #include <gmock/gmock.h>
 
 #include <functional>
@@ -94,16 +95,16 @@ class ForeignSystem : public testing::Test {
     EXPECT_EQ(parse_scenario(text, "test", scenario), "");
     return make_run_spec(scenario, 1, {"duration_ms=2000"}, spec_);
   }
-  // Runs the scenario `text`. If the run violates a rule, returns this rule. Otherwise returns the
-  // verdict, such as "ok".
+  // Runs the scenario `text`, and returns the verdict, such as "ok". If the run violates a rule,
+  // returns the text that describes this violation instead.
   std::string verdict(const Puppet::Act& act, const std::string& text = "") {
     EXPECT_EQ(prepare(act, text), "");
     result_ = run(spec_);
     return result_.violation ? result_.violation->clause : to_string(result_.verdict);
   }
   // Runs a cluster in which n3 misbehaves. All nodes report n1 as the leader of term 2, but after
-  // 500 ms, the function `mistake` changes what n3 reports. Returns the violated rule or the
-  // verdict, like verdict().
+  // 500 ms, the function `mistake` changes what n3 reports. Returns the rule that the run has
+  // violated. If there is none, returns the run's verdict, such as "ok".
   std::string verdict_of_mistake(const Puppet::Act& mistake) {
     return verdict([=](Puppet& node) {
       node.follow(1, 2);
@@ -171,8 +172,8 @@ TEST_F(ForeignSystem, ASystemCanBringItsOwnRules) {
 }
 
 TEST_F(ForeignSystem, ClientsRepeatAnIncrementOnlyIfItWasNotApplied) {
-  // The nodes execute every request. But for 100 ms, they answer with `claim`, for example "not
-  // applied", instead of reporting success.
+  // The nodes execute every request. But for 100 ms, they hide their success: they give the answer
+  // `claim` instead, for example a false "not applied".
   const auto claims = [](SystemAnswer::Result claim) {
     return [claim](Puppet& node) {
       node.result = node.act_count == 5 ? claim : SystemAnswer::Result::kDone;
@@ -210,15 +211,16 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
       status.last_index = status.durable_index = status.commit_index + (is_busy ? 1 : 0);
     };
   };
-  // The deadline is 10 s after the start of the run. One extension is enough for nodes that are
-  // busy until 13 s, but not for nodes that are busy until 25 s.
+  // The nodes must serve clients again 10 s after the start of the run. The simulator extends this
+  // deadline once. That is enough for nodes that are busy until 13 s, but not for nodes that are
+  // busy until 25 s.
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
   EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
 }
 
-// The simulator reports a cluster that makes no progress. Here, nothing is committed for a long
-// time. This is fine if the followers are catching up with the old entries of a new leader. It is a
-// violation if the nodes only keep storing new entries.
+// Tests what the simulator counts as progress while nothing is committed for a long time. Followers
+// that catch up with a new leader's old entries make progress. Nodes that only store new entries do
+// not, because a client's retries could add such entries for ever.
 TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   const auto leader_begins_with = [](uint64_t old_count) {
     return [old_count](Puppet& node) {

@@ -1,6 +1,7 @@
-// Tests LogWitness, which checks the answers that simulated clients get from state machines other
-// than counters. It must accept correct answers and notice each kind of wrong one. The last tests
-// use it on whole simulated clusters, which replicate a map of strings or labelled records.
+// Tests LogWitness, which checks the answers that simulated clients get when the cluster stores
+// something other than counters. It must accept correct answers and notice each kind of wrong one.
+// The last tests use it on whole simulated clusters, which store either records with labels or a
+// map of strings.
 #include "sim/workload/log_witness.h"
 
 #include <gtest/gtest.h>
@@ -29,8 +30,9 @@ class LogWitnessTest : public ::testing::Test {
     if (get) operation.set_get(true);
     return operation;
   }
-  // Tells the workload that a log entry with `command` was committed for the operation `id`. If
-  // several entries have the same idempotency key `key`, only the first is executed.
+  // Tells the checker under test that the operation `id` was committed as a log entry with
+  // `command` and the idempotency key `key`. To imitate a retry that must not be executed again,
+  // pass the same key twice.
   void commit(const OperationId& id, const std::string& command, uint64_t key) {
     const std::string bytes = workload_.request(id, operation(command));
     workload_.on_commit({++last_index_, Term(1), LogTime(1), EntryType::kCommand,
@@ -44,7 +46,8 @@ class LogWitnessTest : public ::testing::Test {
     const bool get = request.find(' ') == std::string::npos;
     workload_.record(id, operation(request, get), ending);
   }
-  // Returns the rule that the operations so far have broken, or an empty string.
+  // Lets LogWitness check the clients' operations that the test has recorded so far. Returns the
+  // description of the violation that it finds, or an empty string if there is none.
   std::string broken() {
     RunResult result;
     workload_.judge(nullptr, oracles_, result);
@@ -137,8 +140,9 @@ TEST_P(OtherStateMachines, WorkInSimulatedClusters) {
   EXPECT_GT(refused, 100u);
 }
 
-// This seed takes a snapshot after nearly every log entry, and writes it in tiny pieces. The run
-// once exceeded the limit of two million events, although nothing was wrong with the cluster.
+// With this seed, the nodes take a snapshot after nearly every log entry, and write it in tiny
+// pieces. The run used to exceed the simulator's limit of two million events, although nothing was
+// wrong with the cluster.
 TEST(OtherStateMachine, FrequentSnapshotsDoNotUseUpTheEventBudget) {
   constexpr uint64_t kSeed = 92011464;
   ASSERT_EQ(draw_params(kSeed).raft().snapshot_piece_bytes(), 1);

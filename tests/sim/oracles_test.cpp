@@ -42,8 +42,8 @@ Entry entry(uint64_t index, uint64_t term, uint64_t log_time = 7) {
   return Entry{LogIndex(index), Term(term), LogTime(log_time), EntryType::kNoop, Bytes()};
 }
 
-// A real node of a cluster with three nodes, on a simulated host. The other two nodes do not exist,
-// so this node receives only the messages that the test sends.
+// A single Tally node on a simulated host. It is configured as one of three nodes, but the other
+// two are never started. So it receives only the messages that the test sends.
 class Actor {
  public:
   explicit Actor(uint32_t node, int64_t lease_ms = 0)
@@ -95,7 +95,8 @@ class Actor {
     while (raft().role() != Raft::Role::kPreCandidate) next_event();
     return *this;
   }
-  // Makes the node begin an election after `voter` has granted its pre-vote.
+  // Makes the node begin an election: lets its election timeout pass, and then gives it a pre-vote
+  // from `voter`.
   Actor& campaigns(uint64_t voter) {
     times_out();
     receive(voter, VoteReply{.term = raft().term() + 1, .pre_vote = true, .granted = true});
@@ -105,10 +106,10 @@ class Actor {
     return *this;
   }
   // Makes the node run once without changing its state, by sending it a message that it ignores.
-  // Tests use this to make the oracles look at the node again.
+  // Tests use this to make the simulator check the node again.
   Actor& idles() { return receive(2, VoteReply{}); }
-  // Flips a bit in this node's log and restarts the node. After that, the node is under repair: it
-  // still knows its term and its vote, but it has no entries.
+  // Flips a bit in this node's log and restarts the node. A node discards all entries of a damaged
+  // log, so this node is then under repair with an empty log. It still knows its term and its vote.
   Actor& rots() {
     while (queue_.now() < VirtualTime(std::chrono::milliseconds(100))) next_event();
     Fault rot;
@@ -120,8 +121,8 @@ class Actor {
     EXPECT_TRUE(raft().is_repairing());
     return *this;
   }
-  // Replaces this node's disk by an empty one and restarts the node. After that, the node is under
-  // repair, and no longer knows its term and its vote.
+  // Replaces this node's disk by an empty one and restarts the node. The node has then lost its
+  // log, its term and its vote, and waits for a leader to repair it.
   Actor& is_wiped() {
     while (queue_.now() < VirtualTime(std::chrono::milliseconds(100))) next_event();
     host_->crash();
@@ -132,7 +133,8 @@ class Actor {
     EXPECT_TRUE(raft().votes_lost());
     return *this;
   }
-  // Lets node 2 repair this node in term 1, and then restarts this node.
+  // Lets node 2, as the leader of term 1, send this node the log entry that it needs after losing
+  // its data. Then restarts this node.
   Actor& is_repaired_and_restarts() {
     AppendRequest append;
     append.term = Term(1);
@@ -169,7 +171,7 @@ class Actor {
     while (queue_.now() < end) next_event();
     return *this;
   }
-  // Lets a client ask this node for a read index.
+  // Delivers a client's request for a read index, which is how much of the log a read must see.
   Actor& reads() {
     host_->on_deliver(
         {{kFirstClient, endpoint_of(host_->id()), ClientRequest{.operation = ReadIndexRequest{}}}});
@@ -196,8 +198,8 @@ class Actor {
   const Params params_;
   EventQueue queue_;
   SimNetwork network_;
-  // A dummy that the constructor of TallyHost requires. The tests check another instance,
-  // OraclesTest::judge_.
+  // Exists only because the constructor of TallyHost requires a TallyOracles object. The object
+  // under test is a different one, OraclesTest::judge_.
   TallyOracles its_own_{calm_params()};
   const std::unique_ptr<Workload> workload_ = make_workload(1, params_);
   const HostEnv env_{1, params_, queue_, network_, *workload_};
@@ -206,7 +208,8 @@ class Actor {
 
 class OraclesTest : public ::testing::Test {
  protected:
-  // Tells the oracles that `node` has written this term, this vote and these entries to its disk.
+  // Tells the simulator's checks that `node` has written this term, this vote and these entries to
+  // its disk.
   void media(uint32_t node, HardState hard_state, const std::vector<Entry>& entries = {}) {
     std::string bytes;
     append_hard_state_record(hard_state, bytes);
@@ -219,27 +222,28 @@ class OraclesTest : public ::testing::Test {
   }
   void step(const Actor& actor) { judge_.after_step(actor.host()); }
   void start(const Actor& actor) { judge_.on_start(actor.host()); }
-  // Tells the oracles that `message` has arrived at the node. The node itself does not receive it.
+  // Pretends to the simulator's checks that the node has received `message`. The message is not
+  // really delivered.
   void shows(const Actor& actor, uint64_t from, Message message) {
     judge_.on_receive(actor.host(), {endpoint_of(NodeId(from)), endpoint_of(actor.host().id()),
                                      std::move(message)});
   }
-  // Delivers a heartbeat from `leader` to the node. The oracles see first the message, and then the
-  // node's new state.
+  // Delivers a heartbeat from `leader` to the node. The simulator's checks are shown first the
+  // message, and then the node's new state.
   void hears(Actor& actor, uint64_t leader, uint64_t term) {
     AppendRequest heartbeat;
     heartbeat.term = Term(term);
     shows(actor, leader, heartbeat);
     step(actor.hears(leader, term, 0, 0, 0));
   }
-  // Tells the oracles that `voter` grants its pre-vote to `candidate`. In a group of three nodes,
-  // this one pre-vote is enough for the candidate to begin an election.
+  // Tells the simulator's checks that `voter` grants its pre-vote to `candidate`. In a group of
+  // three nodes, this one pre-vote is enough for the candidate to begin an election.
   void grants_pre_vote(uint64_t voter, uint64_t candidate, uint64_t term) {
     send(Actor(static_cast<uint32_t>(voter)), candidate,
          VoteReply{.term = Term(term), .pre_vote = true, .granted = true});
   }
-  // Tells the oracles that `node` begins an election for `term` in the correct way: it first gets
-  // the pre-vote of another node, and then asks for votes.
+  // Shows the simulator's checks a correct start of an election for `term`: `node` first gets the
+  // pre-vote of another node, and then asks for votes.
   void campaign(uint64_t node, uint64_t term) {
     grants_pre_vote(node == 1 ? 2 : 1, node, term);
     VoteRequest request;
@@ -397,8 +401,8 @@ TEST_F(OraclesTest, AVoteFromBeforeTheDiskWasLostStillCountsForTheOldNode) {
   expect_silent();
 }
 
-// The oracles must report a node that begins an election although it is not a member. Here, node 3
-// is a spare node, which has not joined the group yet.
+// The simulator's checks must report a node that begins an election although it is not a member.
+// Here, node 3 is a spare node, which has not joined the group yet.
 TEST_F(OraclesTest, ANodeWithoutAVoteBeginsAnElection) {
   Params params = calm_params();
   params.set_spares(1);
@@ -408,7 +412,7 @@ TEST_F(OraclesTest, ANodeWithoutAVoteBeginsAnElection) {
 }
 
 // Node 3 has lost its disk, and a new node with the same id replaces it. The group has added the
-// new node as a voter, so it may begin an election.
+// new node as a voter. So when it begins an election, the simulator must not report a violation.
 TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   Actor replaced(3);
   step(replaced.is_replaced());
@@ -416,9 +420,9 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   expect_silent();
 }
 
-// A new node does not inherit the vote of a lost node, even if it has the same id. Here, a new node
-// 3 begins an election. The oracles have not seen the group make it a voter, so they must report a
-// violation.
+// A node that replaces a lost node does not inherit its right to vote, although it has the same id.
+// Here, a new node 3 begins an election before the group has made it a voter. The simulator's
+// checks must report a violation.
 TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
   step(Actor(3).is_replaced().times_out());
   expect_fires("members", "a node without a vote begins an election");
@@ -473,8 +477,9 @@ TEST_F(OraclesTest, ALeaderReplacesAnEntry) {
   step(first.leads(3));
   step(first.appends_one());
   expect_silent();
-  // Fake a leader that overwrites its own log. This is a second node with the number 1, so the
-  // oracles take it for `first`. It becomes the leader of the same term, and writes entry 1 again.
+  // Fake a leader that overwrites its own log: create a second node with the number 1, which the
+  // simulator's checks mistake for `first`. The new node becomes the leader of the same term, and
+  // writes entry 1 again.
   step(Actor(1).leads(3));
   expect_fires("leader append-only", "a leader replaced an entry of its log");
 }
@@ -505,14 +510,14 @@ TEST_F(OraclesTest, TheSameEntryCommittedByAllIsFine) {
 }
 
 TEST_F(OraclesTest, CommittedBeyondTheLog) {
-  // Fake a node that commits an entry which it does not have. The node does receive the entry
-  // first, but the test hides that step from the oracles.
+  // Make the simulator's checks believe that a node commits an entry which it does not have. To do
+  // this, the test gives the entry to the node without letting the checks see that.
   quorum_media(1, {entry(1, 1)});
   step(Actor(1).takes(2, 1, {entry(1, 1)}).hears(2, 1, 1, 1, 1));
   expect_fires("state machine safety", "committed beyond the log");
 }
 
-// ---- monotone: terms, commit indexes and applied indexes never decrease
+// ---- The check named "monotone": terms, commit indexes and applied indexes never decrease
 
 TEST_F(OraclesTest, ATermGoesBack) {
   step(Actor(1).hears(2, 5, 0, 0, 0));
@@ -574,15 +579,15 @@ TEST_F(OraclesTest, AnAcknowledgementOfWhatTheMediaHaveOfAnotherTerm) {
   expect_fires("durability", "an acknowledged entry is not durable");
 }
 
-// A follower acknowledges entries from the leader of term 1. In the same step, the leader of term 2
-// replaces these entries. So the entries are already gone when the acknowledgement is sent. The
-// oracles must accept this, because the acknowledgement was true when the follower created it.
+// A follower creates an acknowledgement for entries from the leader of term 1. Before it is sent,
+// the leader of term 2 replaces these entries. The simulator must not report a violation, because
+// the acknowledgement was true when the follower created it.
 TEST_F(OraclesTest, AnAcknowledgementOfAnEarlierTermIsJudgedByTheLogBeforeTheStep) {
   Actor follower(1);
   media(1, {Term(1), kNoNode}, {entry(1, 1), entry(2, 1)});
   step(follower.takes(2, 1, {entry(1, 1), entry(2, 1)}));
-  // The leader of term 2 replaces entry 2. The oracles do not see this change until the test calls
-  // step(follower) below.
+  // The leader of term 2 replaces entry 2. The simulator's checks do not see this change until the
+  // test calls step(follower) below.
   follower.takes(3, 2, {entry(1, 1), entry(2, 2)});
   send(follower, 2, acknowledgement(1, 2));
   expect_silent();
@@ -693,9 +698,9 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
   expect_silent();
 }
 
-// A node loses its disk, is repaired, and crashes right afterwards. After the restart, it still
-// does not know for whom it voted in this term. That is safe as long as it does not vote again in
-// the term, so the oracles must not report a violation.
+// A node loses its disk, gets its log back from the leader, and crashes right afterwards. After the
+// restart, it still does not know for whom it voted in this term. That is safe as long as it does
+// not vote again in the term, so the simulator must not report a violation.
 TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);
@@ -785,9 +790,9 @@ TEST_F(OraclesTest, AVoteAgainstALeaderThatWasHeardLately) {
   Actor follower(1);
   hears(follower, 2, 1);
   expect_silent();
-  // Fake a follower that votes for node 3 just after it has heard from its leader. A correct node
-  // would refuse. So the vote comes from a second node with the number 1, which the oracles take
-  // for `follower`.
+  // Fake a bug: node 1 votes for node 3 just after it has heard from its leader. `follower` runs
+  // correct code and would refuse. So let a second node with the id 1 cast the vote. The
+  // simulator's checks cannot tell the two apart.
   step(Actor(1).votes_for(3, 2));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -796,9 +801,10 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   Actor follower(1);
   hears(follower.waits(150), 2, 1);
   expect_silent();
-  // Fake a follower that grants a pre-vote just after it has heard from its leader. A correct node
-  // would refuse. So use a second node with the number 1, which has not heard from the leader for
-  // 201 ms. The oracles take it for `follower`.
+  // The simulator's checks must see `follower` grant a pre-vote just after it has heard from its
+  // leader. Its correct Raft code would refuse, so another object with the same node id grants the
+  // pre-vote in its place. That object is willing to do so, because it has not heard from the
+  // leader for 201 ms, more than an election timeout.
   VoteRequest request;
   request.term = Term(2);
   request.pre_vote = true;
@@ -807,7 +813,7 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
 }
 
 // A node that has just heard from its leader must ignore a vote request, even one with a newer
-// term. Here, the node grants the vote, so the oracles must report a violation.
+// term. Here, the node grants the vote, so the simulator's checks must report a violation.
 TEST_F(OraclesTest, AVoteRequestDoesNotExcuseTheVote) {
   Actor follower(1);
   hears(follower, 2, 1);
@@ -819,8 +825,9 @@ TEST_F(OraclesTest, AVoteRequestDoesNotExcuseTheVote) {
 }
 
 // A follower that has just heard from its leader must normally refuse a pre-vote. But here, the
-// leader itself asks for votes in a newer term, which shows that it no longer leads. So the
-// follower may grant node 3 a pre-vote, even in the same step, and the oracles must accept this.
+// leader (node 2) asks for votes in a newer term, which shows that it no longer leads. So the
+// follower may immediately grant a pre-vote to another candidate (node 3), and the simulator must
+// not report a violation.
 TEST_F(OraclesTest, APreVoteIsFineAfterTheLeaderItselfHasAskedForVotes) {
   Actor follower(1);
   hears(follower.waits(150), 2, 1);
@@ -908,8 +915,8 @@ TEST_F(OraclesTest, AnElectionForATransferThatNobodyAskedFor) {
 TEST_F(OraclesTest, ALeaderThatStepsDownForNoReason) {
   step(Actor(1).leads(3));
   expect_silent();
-  // Fake a leader that becomes a candidate for no reason. This is a second node with the number 1,
-  // so the oracles take it for the leader above.
+  // Fake a leader that becomes a candidate for no reason. A real leader would not do this, so
+  // create another Actor with the id 1. The simulator's checks see both Actors as the same node.
   step(Actor(1).campaigns(3));
   expect_fires("leadership", "a leader steps down although a quorum answers it");
 }
@@ -925,9 +932,10 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
   step(Actor(1).leads(3));
   expect_silent();
-  // Fake a leader that fails to step down after a second without answers. This is a second node
-  // with the number 1, which waits for a second and then becomes the leader. The oracles take it
-  // for the leader above, and believe that it has led all the time.
+  // Fake a leader that fails to step down when nobody answers it. To do so, create another node
+  // with the number 1, which waits for one second and then becomes the leader. The simulator's
+  // checks cannot tell the two nodes apart, so they see one leader that has had no answer for a
+  // whole second.
   step(Actor(1).waits(1000).leads(3).idles());
   expect_fires("leadership", "a leader leads on although no quorum answers it");
 }
@@ -970,7 +978,7 @@ TEST_F(OraclesTest, ALeaderTakesAWriteAlthoughTheDisksOfAQuorumAreFull) {
   expect_fires("leadership", "a leader takes writes that no quorum has room for");
 }
 
-// ---- log time: it advances as fast as the leader's clock
+// ---- log time: the timestamps in log entries advance as fast as the leader's clock
 
 TEST_F(OraclesTest, LogTimeRunsAhead) {
   step(Actor(1).takes(2, 1, {entry(1, 1, 0)}));

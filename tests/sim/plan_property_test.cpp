@@ -30,8 +30,9 @@ namespace {
 
 constexpr int64_t kDurationMs = 3000;
 
-// Returns a random number from `low` to `end` - 1. resize() makes rapidcheck use the whole range
-// from the start. By default, it begins with small numbers, so large ones would rarely be tested.
+// Returns a random number from `low` to `end` - 1. By default, rapidcheck begins with small
+// numbers, so large ones would rarely be tested. The call of resize() makes it use the whole range
+// from the start.
 template <class Number>
 Number within(Number low, Number end) {
   return *rc::gen::resize(rc::kNominalSize, rc::gen::inRange<Number>(low, end));
@@ -160,8 +161,8 @@ rc::Gen<Fault> fault_of(const Params& params) {
 // Returns random parameters for a run. Each section, such as `clock`, is either random or left at
 // its defaults, so that rapidcheck can simplify a failing case section by section.
 //
-// `network`, `disk` and `workload` are random only if `raft` is, because their delays must suit its
-// election timeout.
+// The random delays in `network`, `disk` and `workload` are chosen to suit the random election
+// timeout in `raft`. So if `raft` keeps its defaults, these three do too.
 Params any_params() {
   Params params;
   params.set_nodes(*rc::gen::element<int64_t>(2, 3, 4, 5));

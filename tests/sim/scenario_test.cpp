@@ -88,8 +88,8 @@ TEST_P(ScenarioFile, RunsOkTwiceWithOneDigest) {
 }
 
 TEST_P(ScenarioFile, BreaksNothingOnAnotherSeed) {
-  // A scenario's expectations apply only to its own seed. With another seed, the only requirement
-  // is that no oracle reports a violation.
+  // A scenario's expectations apply only to its own seed. With another seed, the run only has to
+  // pass the simulator's general checks.
   if (kSanitized) GTEST_SKIP() << "RunsOkTwiceWithOneDigest executes the same code";
   const Scenario scenario = load(GetParam());
   if (expects_violation(scenario)) GTEST_SKIP() << "it breaks a rule on purpose, with any seed";
@@ -137,9 +137,9 @@ TEST(Scenarios, EachEarnsItsPlace) {
   }
 }
 
-// This scenario must make the nodes refuse one increment because of its bounds, and another because
-// it would overflow 64 bits. The test looks at the clients' history, because only the answers say
-// why an increment was refused.
+// This scenario must make the nodes refuse two increments: one would take the counter outside the
+// bounds that the client has set, and the other would overflow 64 bits. The test looks at the
+// clients' history, because only the answers say why an increment was refused.
 TEST(Scenarios, IncrementsAreRefusedByBoundsAndBy64Bits) {
   const Scenario scenario = load("refused-by-bounds-and-64-bits");
   const RunResult result = run_as_told(scenario, static_cast<uint64_t>(scenario.seed()));
@@ -383,8 +383,8 @@ TEST(ScenarioText, ValuesAtTheEdgeOfTheirRangeFit) {
   EXPECT_EQ(spec_error(std::string("fault { kind: CRASH target { node: 3 } ") + kAt + " }"), "");
   EXPECT_EQ(spec_error("healed: 3 healed: 2"), "");
   EXPECT_EQ(spec_error("operation { client: 0 counter: 'a' add: 1 lower: 2 upper: 2 }"), "");
-  // A partition that has all nodes on the same side is normally an error. It is allowed if it
-  // separates the nodes from the clients, or if the cluster has only one node.
+  // A partition that puts all nodes on the same side separates nothing, so it is normally an error.
+  // It is allowed if the clients are on the other side, or if the cluster has only one node.
   EXPECT_EQ(spec_error("fault { kind: PARTITION target { node: 1 } target { node: 2 } "
                        "target { node: 3 } clients: true trigger { at_ms: 5 } }"),
             "");
@@ -427,8 +427,8 @@ TEST(ScenarioText, EachTimeOfAPlanHasABound) {
           << timed.before << error_at(beyond);
     }
   }
-  // This fault occurs twice, 5 ms apart. after_ms is just within the limit for the first
-  // occurrence, but beyond it for the second, so the fault must be rejected.
+  // after_ms may be at most 1000000000. This fault occurs twice, and the second occurrence adds 5
+  // ms to after_ms. That exceeds the limit, so the fault must be rejected.
   EXPECT_NE(spec_error("fault { kind: RING times: 2 every_ms: 5 "
                        "trigger { when { committed: 1 } after_ms: 999999996 } }")
                 .find("fault 2 needs after_ms within"),
@@ -504,8 +504,8 @@ TEST(ScenarioText, AFaultsMistakeIsToldAtItsField) {
             "f:3:44: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 }\nby_ms: 3 }"), "f:4:1: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 } times: 3 }"), "f:3:41: ");
-  // The error for a missing field must point to the block in which the field is missing, here
-  // `appended` and `fault`.
+  // A missing field has no position, so the error must give the position of the enclosing block.
+  // This is `appended` in the first case below, and `fault` in the second.
   EXPECT_EQ(place(start + "target { node: 1 } trigger { when { appended { } } } }"), "f:3:37: ");
   EXPECT_EQ(place(start + "target { node: 1 } }"), "f:2:1: ");
 }
@@ -526,9 +526,9 @@ TEST(ScenarioText, KnowsEveryClauseOfEveryOracle) {
     const std::string source = source_of(entry.path());
     const std::regex call("violate\\(\\s*\"([^\"]*)\",");
     for (std::sregex_iterator one(source.begin(), source.end(), call), end; one != end; ++one) {
-      // Extract the rule from a call violate(oracle, rule, message). To leave out the message, stop
-      // at fmt::format() or at the end of the statement. The string literals before that point are
-      // names of rules.
+      // Find the rule names in a call violate(check, rule, message). There can be several, if the
+      // call chooses one with `?:`. So take all string literals after the first argument, up to the
+      // end of the statement or the fmt::format() that builds the message.
       const auto rest = one->suffix().first;
       std::string arguments(rest, std::min(source.end(), rest + 300));
       arguments = arguments.substr(0, std::min(arguments.find("fmt::"), arguments.find(';')));
@@ -588,7 +588,7 @@ TEST(SetParam, ComesAfterTheScenario) {
             std::string::npos);
 }
 
-// ---- what a scenario expects, compared with the result of its run
+// ---- checking that the result of a run is what its scenario expects
 
 RunResult outcome(const std::string& text) {
   Scenario scenario;
@@ -657,7 +657,7 @@ TEST(Expectations, AnotherViolationThanTheExpectedStands) {
   EXPECT_EQ(result.violation->oracle, "hang");
 }
 
-// ---- writing the random parameters and faults of a run into a scenario that repeats the run
+// ---- saving a random run as a scenario that lists its parameters and faults
 
 TEST(SpelledOut, RepeatsTheRunWithoutDrawingIt) {
   for (uint64_t seed = 1; seed <= effort(5); ++seed) {
@@ -672,11 +672,11 @@ TEST(SpelledOut, RepeatsTheRunWithoutDrawingIt) {
   }
 }
 
-// ---- repeating a run from its recorded network faults and client operations
+// ---- recording a run's network faults and client operations, and replaying them
 
-// Executes `drawn`, and records its random choices: which messages were lost, duplicated or
-// otherwise disturbed, and which operations the clients began. Returns a RunSpec for the same run
-// that lists these choices explicitly.
+// Simulates the run that `drawn` describes, and records its random choices: which messages were
+// lost, duplicated or otherwise disturbed, and which operations the clients began. Returns a
+// RunSpec for the same run that lists these choices explicitly.
 RunSpec recorded(const RunSpec& drawn) {
   RunSpec asking = drawn;
   asking.record = true;
@@ -717,9 +717,9 @@ TEST(Recorded, OperationsAsAListGiveTheSameRunUntilTheLastHasBegun) {
     listed.record = true;
     const RunResult as_listed = run(listed);
     EXPECT_EQ(as_listed.record.SerializeAsString(), as_drawn.record.SerializeAsString()) << seed;
-    // Compare only the first half of the two runs, because their hashes may differ near the end.
-    // The original run schedules a few last operations that never begin, and the replay does not
-    // know about them.
+    // Each checkpoint is a hash of the run so far. Compare only the first half of them, because the
+    // two runs may differ near the end. The original run schedules a few last operations that never
+    // begin, and the replay does not know about them.
     ASSERT_GT(as_drawn.checkpoints.size(), 2u);
     const size_t half = as_drawn.checkpoints.size() / 2;
     EXPECT_TRUE(std::equal(as_drawn.checkpoints.begin(),
@@ -729,7 +729,7 @@ TEST(Recorded, OperationsAsAListGiveTheSameRunUntilTheLastHasBegun) {
   }
 }
 
-// Returns how many operations have ended in both runs, and at the same time.
+// Returns how many operations end at exactly the same simulated time in run `a` as in run `b`.
 size_t same_ends(const RunResult& a, const RunResult& b) {
   std::set<std::pair<uint64_t, int64_t>> ends;
   for (const Operation& operation : a.history) {
@@ -769,7 +769,8 @@ TEST(Recorded, OneListedLossLosesOneMessage) {
   spec.record = true;
   const RunResult result = run(spec);
   ASSERT_EQ(result.record.noise_size(), 1);
-  // The run's record identifies the lost message by its type and by the time at which it was sent.
+  // The simulator has recorded which message was lost. It identifies the message by its type and by
+  // the time at which it was sent.
   const NoiseEvent& named = result.record.noise(0);
   EXPECT_GT(named.at_us(), 0);
   spec.noise = {named};

@@ -105,7 +105,7 @@ class PosixWorld final : public World {
   std::unique_ptr<PosixDisk> disk_;
 };
 
-// Runs the tests on the real disk, set up as in the server. There, the thread of the event loop
+// Runs the tests on the real disk, and syncs in the same way as the server. The event loop's thread
 // syncs small writes itself, which is faster than passing them to a worker thread. If such a sync
 // takes too long, a second thread takes over the event loop.
 class HeldWorld final : public World {
@@ -384,9 +384,9 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   writeback_error = 0;
 }
 
-// PosixDisk normally passes each sync to a worker thread. hold_syncs() lets the event loop's thread
-// do the sync itself, which is faster. This must happen only if there is little data to sync and no
-// other disk call is in progress.
+// PosixDisk normally passes each sync to a worker thread. After hold_syncs(), the event loop's
+// thread may do a sync itself, which is faster. Tests that PosixDisk allows this only if there is
+// little data to sync and no other disk call is in progress.
 TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
   const TemporaryDirectory directory;
   Loop loop;
@@ -637,8 +637,8 @@ class Caller final : public ConnectionOwner {
   Connection connection_;
 };
 
-// A node must not tell its name or the id of its data directory to unknown programs. A program that
-// knows this id could pretend to be the node.
+// A node must not tell unknown programs the name of its cluster or the id of its data directory.
+// Its peers recognise it by this id, so a program that knows the id could pretend to be the node.
 TEST_F(RealNetwork, StrangersLearnNoNameAndNoId) {
   RealNode a(loop_, 1, members_, 11);
   {

@@ -18,7 +18,7 @@
 namespace tally::sim {
 namespace {
 
-// ---- shortening a list to the elements that are needed
+// ---- shortening a list to the elements that are needed to reproduce a failure
 
 std::vector<int> numbers(int count) {
   std::vector<int> all(static_cast<size_t>(count));
@@ -66,9 +66,9 @@ TEST(ReduceList, OfNothingTriesNothing) {
 }
 
 RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
-  // A fake test run: returns true if the list `items` "causes the failure". This is the case if it
-  // contains all of `wanted`. To make shrinking harder, a list of even length needs to contain only
-  // half of `wanted`.
+  // A fake test run: returns true if the list `items` "causes the failure". A list of odd length
+  // does so if it contains all of `wanted`. A list of even length needs only half of `wanted`. This
+  // irregular rule makes the work of reduce_list() harder.
   const auto serves = [&](const std::vector<int>& items) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
@@ -124,8 +124,8 @@ TEST(Times, MoveEarlierTogether) {
   move_earlier(spec, 2500, 900);
   EXPECT_EQ(time_points(spec), (std::vector<int64_t>{1000, 1500, 1600, 2100, 2200}));
   EXPECT_EQ(spec.params.duration_ms(), 10000 - 900);
-  // Move everything from 1500 ms onwards 300 ms earlier. The first fault lasts from 1000 to 1500
-  // ms, so only its end moves.
+  // Subtract 300 ms from every time that is 1500 ms or later. The first fault lasts from 1000 to
+  // 1500 ms, so only its end moves.
   move_earlier(spec, 1500, 300);
   EXPECT_EQ(time_points(spec), (std::vector<int64_t>{1000, 1200, 1300, 1800, 1900}));
 }
@@ -161,9 +161,9 @@ SeedReport report(const std::string& verdict, const std::string& clause) {
 }
 
 // A fake simulator for these tests. It reports a failure if the run `spec` has all three of these:
-// - a crash of n1,
-// - the loss of message 77 (random message loss also counts),
-// - an increment by 42 (random operations also count).
+// - a crash of node 1;
+// - the loss of message 77, or random message loss switched on;
+// - an increment by 42, or randomly generated operations.
 SeedReport pretend(const RunSpec& spec) {
   const bool crash = std::any_of(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
     return fault.kind() == CRASH && fault.target(0).node() == 1;
@@ -230,8 +230,8 @@ TEST(Shrink, WritesAStoryThatReadsBackAsTheSameRun) {
   const std::string text = story_text(result, "things-fall-up", "seed 9");
   Scenario scenario;
   ASSERT_EQ(parse_scenario(text, "story", scenario), "") << text;
-  // Remove the expected violation from the scenario. It names `gravity`, an oracle that exists only
-  // in this test, so make_run_spec() would reject it.
+  // The scenario expects the check `gravity` to fail. That check exists only in this test, so
+  // make_run_spec() would reject the scenario. Remove the expectation.
   scenario.clear_expect();
   RunSpec read;
   ASSERT_EQ(make_run_spec(scenario, static_cast<uint64_t>(scenario.seed()), {}, read), "");
@@ -247,8 +247,8 @@ TEST(Shrink, WritesAStoryThatReadsBackAsTheSameRun) {
             std::string::npos);
 }
 
-// A fake simulator like pretend() above, except that the clients' operations do not matter. A run
-// fails if n1 crashes and message 77 is lost.
+// A fake simulator that reports a failure if n1 crashes and message 77 is lost, no matter which
+// operations the clients send.
 SeedReport pretend_without_operations(const RunSpec& spec) {
   RunSpec any = spec;
   any.operations.clear();
@@ -335,7 +335,8 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ShrinkHooks hooks;
   hooks.run = [&](const RunSpec& candidate) {
     durations_ms.push_back(candidate.params.duration_ms());
-    // A shortened run fails for only one seed in twenty, so shrink() has to try several seeds.
+    // Pretend that a shortened run fails for only one seed in twenty. This forces shrink() to try
+    // several seeds.
     const bool original = candidate.params.duration_ms() == spec.params.duration_ms();
     const bool fails = original || candidate.seed % 20 == 0;
     return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
@@ -346,8 +347,9 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_FALSE(durations_ms.empty());
   EXPECT_EQ(durations_ms.front(), spec.params.duration_ms());
   durations_ms.erase(durations_ms.begin());
-  // A shortened run may last at most 15 election timeouts. shrink() tries the default election
-  // timeout as well as the one in `spec`, so use the longer of the two.
+  // shrink() first tries runs that last 15 election timeouts, and must not need longer ones here.
+  // It tries both the default election timeout and the one in `spec`, so compute the limit from the
+  // longer of the two.
   const int64_t calm_ms = 15 * calm_params().raft().election_timeout_ms();
   for (const int64_t duration_ms : durations_ms) {
     EXPECT_LE(duration_ms, std::max(short_ms, calm_ms));
@@ -362,8 +364,9 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   for (int i = 0; i < 20; ++i) add("put hosts h1 size=7");
   add("put hosts h2 size=7");
   add("delete hosts h2@21");
-  // The fake run fails if it ends with "delete hosts h2@N", and h2 was created by request number N
-  // or a later one. So when shrink() removes earlier requests, it must lower N as well.
+  // The "@21" in the last request is a log index: that of request 21, which creates h2. The fake
+  // run fails only if this number is at most the position of the request that creates h2. So when
+  // shrink() removes earlier requests, it must lower the number as well, to keep the run failing.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;
@@ -400,8 +403,8 @@ TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
 }
 
 TEST(Shrink, WarnsIfAHangHasShrunkToARunThatIsOnlyLong) {
-  // With all three faults, the fake run never ends. With fewer, it is merely long: it ends after
-  // 300,000 events.
+  // This hook replaces the simulator. It pretends that a run with all three faults never ends, and
+  // that a run with fewer faults ends after 300,000 events.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const int64_t budget = spec.params.event_count_max();
@@ -425,7 +428,8 @@ TEST(Shrink, RefusesWhatDoesNotFailOrFailsOtherwise) {
 }
 
 TEST(Shrink, TakesNothingThatFailsOtherwise) {
-  // Without the pause, the run fails in a different way. So shrinking must not remove the pause.
+  // shrink() may remove a fault only if the run still fails in the same way. Here, the run fails
+  // differently without the PAUSE fault, so this fault must stay.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     SeedReport made = pretend(spec);
@@ -453,7 +457,7 @@ TEST(Shrink, OutOfTimeGivesWhatThereIsAndSaysSo) {
 
 TEST(Shrink, OfARealRunKeepsItsFingerprint) {
   // To get a real failure from a short run, the test allows only 1000 events. The run exceeds this
-  // limit, which the oracle `hang` reports as a violation.
+  // limit, which the simulator reports as a hang.
   Scenario scenario = swarm_scenario();
   RunSpec spec;
   ASSERT_EQ(make_run_spec(scenario, 3, {"event_count_max=1000"}, spec), "");

@@ -1,5 +1,5 @@
-// Tests SimDisk, the simulated disk: when written data becomes durable, and which part of the other
-// data remains after a crash.
+// Tests SimDisk, the simulated disk: when written data becomes durable, and what a crash does to
+// data that is not durable yet.
 
 #include "sim/world/sim_disk.h"
 
@@ -166,8 +166,9 @@ TEST_F(SimDiskTest, CrashDrawsAPrefixOfTheWritesForEachSectorAlone) {
       sectors += out[i * 512];
     }
     seen.insert(sectors);
-    // Count in how many sectors each write reached the disk. The second write is never applied
-    // before the first, so a sector that contains '2' counts for both.
+    // Count in how many sectors each write reached the disk. The first write filled its sectors
+    // with '1', and the second overwrote them with '2'. The disk keeps this order, so a sector that
+    // contains '2' counts for both writes.
     const auto first =
         std::count_if(sectors.begin(), sectors.end(), [](char letter) { return letter != '-'; });
     const auto second = std::count(sectors.begin(), sectors.end(), '2');
@@ -261,8 +262,9 @@ TEST_F(SimDiskTest, NothingHappensAfterACrash) {
   EXPECT_TRUE(next.done.empty());
 }
 
-// The disk can freeze just before or just after a write or a sync. In the first case, the call does
-// nothing. In the second case, the call is carried out, but the caller is never told.
+// To simulate a crash, the disk can be frozen just before or just after a write or a sync. If it
+// freezes before the call, the call does nothing. If it freezes afterwards, the call has taken
+// effect, but the caller is never told.
 TEST_F(SimDiskTest, FreezesExactlyAtThePoint) {
   const auto freeze_at = [](uint64_t point) {
     DiskWorld each(3);

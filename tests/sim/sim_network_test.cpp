@@ -1,5 +1,6 @@
-// Tests the simulated network: which messages it loses, delays, duplicates or changes. Each random
-// choice must depend only on the link and on the number of the message on this link.
+// Tests the simulated network: which messages it loses, delays, duplicates or changes. The random
+// choices for a message must depend only on its link and on how many messages that link has carried
+// before, and not on the traffic on other links.
 #include "sim/world/sim_network.h"
 
 #include <gtest/gtest.h>
@@ -52,7 +53,8 @@ class Net {
     }
     network.send({{endpoint_of(NodeId(from)), endpoint_of(NodeId(to)), std::move(append)}});
   }
-  // Sends messages with the terms 1 to `count`, all at the same moment.
+  // Sends `count` messages at the same moment. Their terms are 1 to `count`, so that a test can
+  // tell them apart.
   void send_many(uint64_t from, uint64_t to, uint64_t count) {
     for (uint64_t term = 1; term <= count; ++term) send(from, to, term);
   }
@@ -415,10 +417,10 @@ TEST(SimNetworkTest, LinksDrawForThemselves) {
 }
 
 TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
-  // The random delay of a message depends on its position among the messages on its link. Lost
-  // messages must count too, no matter how they were lost. Here, one network loses ten messages to
-  // a cut link, and the other to a connection reset. All later messages must arrive at the same
-  // times in both.
+  // The random delay of a message depends on how many messages were sent on its link before it.
+  // This count must include lost messages, no matter how they were lost. Here, one network loses
+  // ten messages because a link is cut, and a second network loses ten because a connection is
+  // reset. All later messages must arrive at the same times in both.
   Net whole(noisy);
   Net cut(noisy);
   cut.network.cut(0, 1, +1);

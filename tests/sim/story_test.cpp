@@ -37,7 +37,7 @@ TEST(Story, ThePastHoldsCausesOnly) {
   // Event 1: a timer of n1.
   story.begin_event(event(EventKind::kTimer, 0, 1), 0);
   story.add_line(VirtualTime(), "n1", "n1 sends", false);
-  // Event 2: a timer of n2. It is unrelated to all other events.
+  // Event 2: a timer fires on node n2. This event is unrelated to all the others.
   story.begin_event(event(EventKind::kTimer, 1, 2), 0);
   story.add_line(VirtualTime(), "n2", "n2 alone", false);
   // Event 3: a message that was sent in event 1 arrives at n3.
@@ -109,8 +109,9 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   EXPECT_EQ(text.find("fault 1: "), std::string::npos) << text;
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
-  // An explanation must say "lines in between" only if it really leaves lines out. Here, it is one
-  // line over its limit. But that line is too important to drop, so nothing is left out.
+  // When explain_text() shortens its output, it marks the gap with "lines in between". Ask it for
+  // one line fewer than it needs. The line that would have to go is too important to drop, so there
+  // must be no gap and no such mark.
   const size_t line_count = outline_of(result, world.story(), 0).lines.size();
   const std::string nearly_all = explain_text(spec, result, world.story(), line_count - 1);
   EXPECT_EQ(nearly_all.find("lines in between"), std::string::npos) << nearly_all;
@@ -248,8 +249,8 @@ TEST(Story, KnowsTheRequestsToAnyStateMachine) {
   EXPECT_GT(ok_count, 0u);
   EXPECT_GE(ok_count, result.ops.ok);  // reads by the local clients of nodes are not counted there
   const std::string page = report_html(spec, result, world.story(), "a run", "a command");
-  // Look for a text such as "client 3's command". In the source of the page, each number in a text
-  // is replaced by the placeholder \u0001.
+  // The HTML report must contain a text such as "client 3's command". In the HTML source, each
+  // number in such a text is replaced by the placeholder \u0001.
   EXPECT_NE(page.find("client \\u0001's command"), std::string::npos);
 }
 
@@ -305,10 +306,10 @@ TEST(Explain, KnowsWhenAViolationCanBeSeen) {
     return violation_ns(result, world.story());
   };
   EXPECT_EQ(seen_at({"durability", "", "", 0}), result.sim_time.count());
-  // A violation that involves client requests is dated to the last answer. Here, one request is
-  // answered at 30 ns and the other is never answered, so the time is 30 ns.
+  // If a failed check involves client requests, the reported time is that of the last answer. Here,
+  // one request is answered at 30 ns and the other is never answered, so the time is 30 ns.
   EXPECT_EQ(seen_at({"witness", "", "", 0, {}, {{0, 10, 30, ""}, {0, 20, {}, ""}}}), 30);
-  // A violation that involves a log entry is dated to the moment when the entry was first
+  // If a violation involves a log entry, its reported time is the moment when the entry was first
   // committed.
   const std::vector<Story::Line> lines = world.story().lines();
   const auto commit = std::find_if(lines.begin(), lines.end(), [](const Story::Line& line) {
@@ -350,8 +351,9 @@ constexpr const char* kLostAnswer =
 TEST(Explain, FollowsARequestThroughLossAndRetry) {
   const std::string text =
       explained_as(explained(kLostAnswer), {"exactly-once", "a clause", "a message", 0, {0, 2}});
-  // The increment by 100 is one of the operations that the violation blames. So the explanation
-  // must show it, although it finished long before any message was lost.
+  // The violation names the increment by 100 as one of its causes. So the explanation must show
+  // this increment too, although it finished long before the network lost the answer to the
+  // increment by 10.
   expect_all(text, {"asks n2: increment c0 by 100 (session 2, sequence 1)",
                     "increment c0 by 100 (session 2, sequence 1) of n2 -> proposes entry 3",
                     "answers n2: 100", "to increment c0 by 100 (session 2, sequence 1)",

@@ -72,8 +72,8 @@ TEST(Trigger, WaitsForANote) {
   const std::string elected = all.line_with({"elected leader"});
   const std::string fault = all.line_with({"fault 1: kill that node"});
   EXPECT_EQ(ms_of(fault), ms_of(elected));
-  // `who` is the node that has become leader. The line about the fault must name the same node in
-  // parentheses.
+  // `who` is the node that has become leader, such as "n2". The fault must kill this node, so the
+  // fault's line in the trace must contain "(n2)" in this example.
   const std::string who = elected.substr(elected.find('n'), 2);
   EXPECT_NE(fault.find("(" + who + ")"), std::string::npos) << elected << "\n" << fault;
 }

@@ -24,7 +24,7 @@ namespace {
 
 using RunVerdict = RunResult::Verdict;
 
-// ---- functions that create and execute runs for the tests
+// ---- helper functions that set up and run simulations for the tests
 
 RunSpec swarm(uint64_t seed, const std::vector<std::string>& assignments = {}) {
   RunSpec spec;
@@ -43,8 +43,8 @@ RunSpec small(const std::string& text, uint64_t seed = 1) {
   return spec;
 }
 
-// Returns the first `count` seeds whose runs have at least four random faults. Skips the seeds
-// whose runs are based on a file in scenarios/.
+// Returns the first `count` seeds that generate a run with at least four random faults. Some seeds
+// generate a variation of a hand-written file in scenarios/ instead, and those are skipped.
 std::vector<uint64_t> seeds_with_faults(size_t count) {
   std::vector<uint64_t> seeds;
   for (uint64_t seed = 1; seeds.size() < count; ++seed) {
@@ -82,8 +82,8 @@ bool tells(const std::string& trace, const std::string& what) {
   return trace.find(what) != std::string::npos;
 }
 
-// Returns how many checkpoints are equal in both runs before the first difference. A checkpoint is
-// a digest of everything that has happened in the run so far.
+// At regular intervals, a run saves a hash of everything that has happened so far, called a
+// checkpoint. Returns how many checkpoints of the two runs are equal before the first difference.
 size_t common_checkpoints(const RunResult& a, const RunResult& b) {
   const size_t count = std::min(a.checkpoints.size(), b.checkpoints.size());
   size_t same = 0;
@@ -110,9 +110,10 @@ TEST(Determinism, OtherLuckChangesOnlyWhatComesLater) {
   EXPECT_GE(std::stod(before.substr(line)), static_cast<double>(half.count()) / 1e6);
 }
 
-// RunSpec::redraw switches to a new random seed in the middle of a run. The new seed must also
-// affect the election timeouts of running nodes. To check this, crash the leader after the switch:
-// different seeds must lead to different election times.
+// The option RunSpec::redraw switches to a new random seed in the middle of a run. Nodes that
+// started before the switch must then take their election timeouts from the new seed, too. The test
+// crashes the leader after the switch, and expects that different seeds lead to different election
+// times.
 TEST(Determinism, OtherLuckChangesElectionTimeouts) {
   RunSpec spec = small(
       "params { workload { clients: 0 } } "
@@ -170,8 +171,8 @@ TEST(Determinism, NoiseThatNeverHappensAndUnusedParametersChangeNothing) {
 
 TEST(Determinism, AFaultThatFindsNothingToDoChangesNoMessage) {
   // A RING fault lets each node talk only to its two neighbours. With three nodes, this cuts no
-  // link, so both runs must have the same results. Their digests cannot be compared, because a
-  // digest also records the fault itself.
+  // link, so the results must be the same with and without the fault. The test cannot simply
+  // compare the hashes of the two runs, because the fault itself is hashed too.
   const RunResult plain = run(small(""));
   const RunResult idle = run(small("fault { kind: RING trigger { at_ms: 700 } duration_ms: 9 }"));
   EXPECT_EQ(idle.faults_idle, 1u);
@@ -189,9 +190,10 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
     const int64_t last_ms = spec.plan.back().trigger().at_ms();
     spec.plan.pop_back();
     const RunResult less = run(spec);
-    // The runs must be identical until the last fault begins. For example, if it begins after 80 %
-    // of the time, about 80 % of their checkpoint hashes should be equal. Require only half as
-    // many, because checkpoints are not evenly spaced in time.
+    // The second run lacks only the last fault, so both runs must be identical until that fault
+    // begins. Each run records a hash every 64 events. If the fault begins after 80 % of the time,
+    // for example, about 80 % of these hashes should match. Require only half as many, because
+    // events are not evenly spaced in time.
     const int64_t end_ms = whole.sim_time.count() / 1'000'000;
     const auto expected =
         static_cast<size_t>(static_cast<int64_t>(whole.checkpoints.size()) * last_ms / end_ms / 2);
@@ -333,14 +335,15 @@ TEST(Hang, IsAViolation) {
   EXPECT_EQ(result.event_count, 1000u);
 }
 
-// With this seed, a leadership transfer is still under way when the faults end, and the node
-// priorities that caused it have just changed. The simulator must let the transfer finish, and must
-// not report it as a needless election.
+// With this seed, the leader is handing over to a node with a higher priority when the faults end.
+// The priorities have just changed again, so the transfer looks needless. The simulator must still
+// let it finish, and must not report its election as a violation.
 TEST(Liveness, ATransferThatIsUnderWayMayFinish) { expect_ok(run(swarm(273041529))); }
 
-// n3 has forgotten its vote, so its repair needs an answer from every other voter. But n2 is lost
-// and was never replaced, so the repair cannot finish. This is not a bug in Tally, and the
-// simulator must not report a violation. (It once did, with the seed 273075427.)
+// After damage to its disk, n3 has forgotten its vote. To recover, it needs an answer from every
+// other voter. But the voter n2 is gone for good and was never replaced, so n3 waits forever. This
+// is not a bug in Tally, and the simulator must not report a violation. (It once did, with the seed
+// 273075427.)
 TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
   const RunResult result = run(small(R"(
       params { nodes: 7 duration_ms: 1100 workload { clients: 0 } steady_ms: 1 }
@@ -357,9 +360,9 @@ TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
 }
 
 TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
-  // Make the network so slow that every candidate gives up before the votes arrive. At the end of
-  // the run, the simulator ends all faults and expects a leader to be elected. The network stays
-  // slow, so it must report a violation.
+  // Make the network so slow that every candidate gives up before the votes arrive. The slowness is
+  // a parameter of the run, so it remains when the simulator ends all faults. The simulator then
+  // waits in vain for a leader, and must report a violation.
   const RunResult result =
       run(small("params { network { latency_us_min: 900000 "
                 "latency_us_max: 1000000 } }"));
@@ -409,7 +412,8 @@ TEST(Faults, ANodeThatIsDownFromTheStartIsStartedByTheEnd) {
   }
 }
 
-// Returns the time in the trace at which n2 starts for the second time, in milliseconds.
+// Runs a small simulation with `faults`. Returns the time at which node 2 restarts, in
+// milliseconds, as the trace prints it.
 std::string start_of_n2(const std::string& faults) {
   const std::string trace = traced(small(faults));
   const size_t first = trace.find("ms  n2        starts");
@@ -540,8 +544,8 @@ TEST(Faults, AFullDiskTakesNoEntriesAndGoesOnWhenThereIsRoom) {
 // applied", and reads must work. When the disks have space again, the cluster must continue without
 // help.
 //
-// The test fills the disks four times, 100 ms apart, because a follower may at first still have
-// unused space inside its log files.
+// A follower with a full disk may still have unused space inside its log files, so a single fault
+// may not stop it. The test therefore fills the disks four times, 100 ms apart.
 TEST(Faults, AQuorumOfFullDisksUnderALeaderWithRoomRefusesWritesAndServesReads) {
   for (int at_ms = 400; at_ms <= 600; at_ms += 50) {
     const RunResult result = run(small(
@@ -618,8 +622,9 @@ TEST(Damage, AWipedNodeIsRepaired) {
 
 TEST(Damage, ACandidateThatLosesItsDiskBeforeAnybodyHearsOfItMayVoteAgain) {
   // n3 votes twice in term 2:
-  // 1. It becomes a candidate and votes for itself, but its messages are lost.
-  // 2. It loses its disk, forgets this vote, and is repaired in term 1.
+  // 1. It becomes a candidate and votes for itself. Its messages are lost, so the others stay in
+  //    term 1.
+  // 2. It loses its disk and forgets this vote. The leader of term 1 restores its log.
   // 3. n2 becomes a candidate in term 2, and n3 votes for it.
   //
   // This is safe, because no other node has heard of the first vote.
@@ -771,8 +776,8 @@ bool hears_during_fault(const std::string& trace, int to, int from) {
 }
 
 // Runs a cluster with a network fault that lasts one second, and returns the trace. The clients
-// send so many requests that the trace shows which links still work. To make n1 the leader, its
-// clock jumps forward early in the run.
+// send so many requests that the trace shows which links still work. The clock of n1 jumps forward
+// early in the run, so that n1 reaches its election timeout first and becomes the leader.
 std::string cut_trace(const std::string& fields, int nodes) {
   return traced(small("params { nodes: " + std::to_string(nodes) +
                       " duration_ms: 2500 workload { clients: 5 think_us_max: 10000 } } "
@@ -827,8 +832,9 @@ TEST(Cuts, AFlappingLinkComesAndGoes) {
   expect_ok(run(spec));
   const RunResult steady =
       run(small(fault("kind: PARTITION target { node: 3 } duration_ms: 950", "at_ms: 500")));
-  // Both runs need one election timeout to elect their first leader. In `steady`, n3 is cut off
-  // without a break, so it times out again. In `spec`, its links keep coming back, so it does not.
+  // Both runs need one election timeout to elect their first leader. In the run with the partition
+  // (`steady`), n3 stays cut off, so it times out again. In the run with the flapping links
+  // (`spec`), n3 is never cut off for long enough to time out.
   EXPECT_GT(seen(steady, NoteKind::election_timeout), 1u);
   EXPECT_EQ(seen(run(spec), NoteKind::election_timeout), 1u);
   EXPECT_GT(seen(run(spec), NoteKind::probing), 0u);
@@ -852,8 +858,8 @@ TEST(Cuts, OverlappingOnesEndOneByOne) {
 TEST(LocalReads, EveryNodeAnswersFromItsOwnState) {
   const RunResult result = run(small("params { workload { local_read_ms: 10 } }"));
   expect_ok(result);
-  // Count the reads of the clients that run inside the nodes. They can be recognised by their
-  // client numbers, which come after those of the ordinary clients.
+  // Each node has a built-in client that sends reads to that node. Count the reads of each of these
+  // clients. Their client numbers are higher than those of the ordinary clients.
   std::map<uint64_t, size_t> reads;
   for (const Operation& operation : result.history) {
     if (client_of_lane(operation.client) > calm_params().workload().clients()) {
@@ -864,9 +870,9 @@ TEST(LocalReads, EveryNodeAnswersFromItsOwnState) {
   for (const auto& [lane, count] : reads) EXPECT_GT(count, 50u) << "lane " << lane;
 }
 
-// A follower that is asked for a read needs a single round trip to the leader, and must never wait
-// for the next heartbeat. So the latency of reads must not depend on the time between two
-// heartbeats.
+// Before a follower answers a read, it checks with the leader that it is up to date. This must take
+// a single round trip, without waiting for the next heartbeat. So the latency of reads must not
+// depend on the time between two heartbeats.
 TEST(LocalReads, TheirLatencyDoesNotDependOnTheHeartbeat) {
   // The longest round trip, in nanoseconds. A message takes at most 1 ms in each direction.
   constexpr int64_t kRoundTripMax = 2'000'000;
@@ -894,8 +900,8 @@ TEST(LocalReads, TheirLatencyDoesNotDependOnTheHeartbeat) {
 }
 
 // n4 misses an increment, and later receives it as part of a snapshot. Right after that, the leader
-// hands its leadership over to n4. The oracles must accept this. The increment is missing from n4's
-// log, but it is durable in n4's snapshot.
+// hands its leadership over to n4. The simulator must not report this as a violation. The increment
+// is missing from n4's log, but it is durable in n4's snapshot.
 TEST(Transfer, MayFollowRightAfterASnapshot) {
   const RunResult result = run(small(R"(
       params { nodes: 4 steady_ms: 1 raft { snapshot_bytes: 30 kept_log_bytes: 0 }
@@ -912,8 +918,8 @@ TEST(Transfer, MayFollowRightAfterASnapshot) {
 TEST(Sessions, ClientsContinueInThemAfterARestart) {
   const RunResult result = run(small("params { workload { resumed_percent: 100 } }"));
   expect_ok(result);
-  // After their restart, the clients have repeated increments that the cluster had already
-  // executed.
+  // Check that the test has reached the interesting case: restarted clients have repeated
+  // increments that the cluster had already executed.
   EXPECT_GT(seen(result, NoteKind::retry_answered_from_session), 20u);
   EXPECT_EQ(result.ops.unknown, 0u);
 }
@@ -971,9 +977,9 @@ TEST(Plan, SomeRunsCutOffOneLeaderAfterTheOther) {
         std::count_if(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
           return fault.kind() == ISOLATE_LEADER && fault.trigger().has_when();
         });
-    // Use only runs that isolate the leader at least ten times. Allow one other fault, because the
-    // simulator may turn the last fault into a crash, to be sure that at least one fault has an
-    // effect.
+    // Use only runs that isolate the leader at least ten times, and have at most one other fault.
+    // That one is allowed because the simulator replaces the last fault with a crash if none of the
+    // planned faults is certain to have an effect.
     if (isolations < 10 || isolations + 1 < std::ssize(spec.plan)) continue;
     const RunResult result = run(spec);
     expect_ok(result);

@@ -1,8 +1,10 @@
 // Tests a power loss at every single disk call of a node. In a fixed scenario, node 1 does
-// everything that writes to a disk: it fills small log segments, takes snapshots, is repaired, and
-// installs a snapshot from the leader. The test repeats this scenario for each disk call. Each
-// time, the node loses power right before or right after this call, and restarts. No oracle may
-// report a violation, and the checker must accept the history.
+// everything that writes to a disk: it fills small log segments, takes snapshots, repairs its
+// damaged log, and installs a snapshot from the leader.
+//
+// The test repeats this scenario for each disk call. Each time, the node loses power right before
+// or right after this call, and restarts. All checks of the simulator must pass, and the clients'
+// history must be linearizable.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -51,8 +53,9 @@ TEST(CrashPoints, TheLifeHasAllThatWritesToADisk) {
   EXPECT_GT(seen(result, NoteKind::snapshot_installed), 0u);
 }
 
-// Repeats the scenario, and crashes node 1 at another disk call each time, until every call was
-// tried. Sanitizer builds try only every fortieth call, to save time.
+// Runs the scenario in life() many times. Node 1 crashes at its first disk call, then at its
+// second, and so on, until every call has been tried. Sanitizer builds try only every fortieth
+// call, to save time.
 class EveryDiskCall : public ::testing::TestWithParam<const char*> {};
 
 TEST_P(EveryDiskCall, CanBeTheLast) {

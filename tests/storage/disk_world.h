@@ -88,8 +88,9 @@ class DiskWorld final : public SimDiskHost {
   }
 
   SimDisk disk{*this};
-  // When the disk freezes, as if the node had stopped. There is one possible moment before and one
-  // after each write and each sync, and they are numbered from 1. 0 means never.
+  // The number of the moment at which the disk freezes, as if the node had crashed. 0 means never.
+  // There is one moment before and one after each write and each sync, and the first moment has the
+  // number 1.
   uint64_t freeze_at = 0;
   // A list of all moments so far at which the node could have crashed, such as "just before a
   // sync". Each comes with the name of the file involved.

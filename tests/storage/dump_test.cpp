@@ -1,5 +1,5 @@
-// Tests dump_file(), which describes a file of the log or a snapshot as text. Each record must get
-// a line, damage must be marked, and any bytes must be accepted.
+// Tests dump_file(), which turns a log file or a snapshot file into readable text. It must print a
+// line for each record, mark any damage, and not crash on random bytes.
 #include "storage/dump.h"
 
 #include <fmt/format.h>
@@ -57,7 +57,8 @@ std::string segment(const std::vector<LogCommand>& commands = {kCommand}) {
   return bytes;
 }
 
-// Returns the content of a snapshot file that contains one piece.
+// Returns the bytes of a small snapshot file. The saved state is the text "state", stored in a
+// single record.
 std::string snapshot() {
   const uint64_t hash = snapshot_hash(0, "state");
   std::string identity(40, '\0');
@@ -221,8 +222,8 @@ TEST(Dump, MarksWhatIsOfAnotherOwner) {
   EXPECT_EQ(wrong, 1u) << "said once for each file";
   EXPECT_NE(moved.find("of another data directory than the files before"), std::string::npos);
 
-  // Each batch contains the id of the data directory. So dump_file() must print this id even if the
-  // header of the file is damaged.
+  // The id of the data directory is stored in the file's header, and again in each batch of log
+  // entries. So dump_file() must print the id even if the header is damaged.
   std::string broken = segment();
   broken[8] ^= 1;
   const std::string batches = dump_file("wal-0000000000000001", broken, owner, wrong);

@@ -82,7 +82,8 @@ class RecoveryFuzz final : private StorageClient {
     return wal_->recover(kIdentity, this);
   }
 
-  // Makes a call to the log and waits until it is complete. Returns true if the call succeeded.
+  // Runs `call`, which starts an operation on the log, such as a write. Then waits until the
+  // operation is complete. Returns true if it succeeded.
   template <class Call>
   bool settle(Call call) {
     answered_ = false;
@@ -167,7 +168,7 @@ class RecoveryFuzz final : private StorageClient {
     world_.run();
   }
 
-  // Starts the node on the damaged files. Unless recovery refuses to start, the node then writes a
+  // Starts the node on the damaged files. Unless recovery rejects the files, the node then writes a
   // new term and a new entry.
   void go_on() {
     const Recovered recovered = start();
@@ -182,8 +183,8 @@ class RecoveryFuzz final : private StorageClient {
     CHECK(write(next));
   }
 
-  // Checks the result of recovery. Recovery must not invent entries, and must explain any problem
-  // in its message.
+  // Checks the result of recovery. It must contain only entries that were really written. If
+  // recovery has found a problem, `recovered.message` must explain it.
   void judge(const Recovered& recovered) {
     for (const Entry& entry : recovered.entries) {
       CHECK(std::find(written_.begin(), written_.end(), entry) != written_.end(),

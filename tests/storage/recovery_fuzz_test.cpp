@@ -1,5 +1,5 @@
-// Runs the fuzz target for recovery without libFuzzer. The inputs are the stored inputs and random
-// changes of them.
+// Runs the fuzz test of log recovery as an ordinary test, without libFuzzer. Its inputs are the
+// files in tests/fuzz/recovery, and randomly changed copies of them.
 #include "tests/storage/recovery_fuzz.h"
 
 #include <gtest/gtest.h>

@@ -96,8 +96,8 @@ class Node : public StorageClient {
   void on_snapshot_read(const SnapshotId&, uint64_t piece, std::string data) override {
     pieces_read.emplace_back(piece, std::move(data));
   }
-  // Writes a complete snapshot. Returns false if the write failed, or if the disk froze before it
-  // was complete.
+  // Writes a complete snapshot. Returns false if the write failed, or if a simulated crash stopped
+  // the disk before the snapshot was complete.
   bool write_snapshot(const EntryMark& last, const std::vector<std::string>& pieces) {
     wal->begin_snapshot(last);
     for (const std::string& piece : pieces) {
@@ -329,8 +329,8 @@ TEST(Wal, TheSameSeedWritesTheSameBytes) {
 
 // ---- Crashes ----
 
-// Lets one node make random writes, crashes it right before or after chosen disk calls, and checks
-// the state that recovery returns.
+// Lets one node make random writes, crashes it, and checks the state that recovery returns. The
+// test chooses the moment of the crash: just before or just after any disk call.
 class CrashRun {
  public:
   CrashRun(uint64_t seed, const WalConfig& config, size_t data_bytes_max)
@@ -341,9 +341,9 @@ class CrashRun {
     node.start();
   }
 
-  // Makes `count` random writes, but stops early if the disk freezes. `freeze_at` selects the
-  // moment of the freeze: 1 is just before the first disk call, and each higher number is one
-  // moment later. 0 means never.
+  // Makes `count` random writes, but stops early if the disk freezes, as it does in a crash. The
+  // disk can freeze just before or just after each write or sync. These moments are numbered from
+  // 1, and `freeze_at` selects one of them. 0 means never.
   void write_some(uint64_t count, uint64_t freeze_at) {
     node.world.points.clear();
     node.world.freeze_at = freeze_at;
@@ -381,9 +381,9 @@ class CrashRun {
   uint64_t kept = 0;
 
  private:
-  // Returns true if recovery may return the state `found`. It must contain all acknowledged writes.
-  // The write that the crash interrupted must be either complete or missing. Only a write that is
-  // too large for one batch may survive in part, without its last entries.
+  // Returns true if `found` is a correct result of recovery. It must contain all acknowledged
+  // writes. The write that the crash interrupted must be either complete or missing, with one
+  // exception: a write that is too large to be synced at once may lack its last entries.
   bool allowed(const State& found) const {
     if (found == acknowledged) return true;
     if (!in_flight) return false;
@@ -445,9 +445,9 @@ TEST(WalCrash, EveryDiskPoint) {
 }
 
 // The log prepares its next segment file by filling it with zeros. Writing them all at once would
-// delay the next sync, and writing them too slowly would make the log wait for the file. So the log
-// must write about two zeros for each byte that is appended. This must also hold after a power
-// loss.
+// delay the next sync, and writing them too slowly would make the log wait for the file. So the
+// next file must grow about twice as fast as the log, and be ready when the current file is half
+// full. This must also hold after a power loss.
 TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   constexpr uint64_t kSegmentBytes = 64 << 10;
   constexpr uint64_t kChunkBytes = kSegmentBytes / 4;
@@ -575,9 +575,9 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
   EXPECT_TRUE(message_with(2, 0).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at index {}: ", in_first + 1)))
       << message_with(2, 0);
-  // Remove segment 1, as a compaction would, and damage the header of segment 2. Recovery now
-  // cannot know the exact index of the damage, only that it comes before segment 3. So the message
-  // must say "at or before".
+  // Remove segment 1, as a compaction would, and damage the header of segment 2. Nothing now says
+  // at which log index segment 2 begins. Recovery knows only where it ends, because segment 3
+  // follows. So the message must say that the damage is "at or before" the last index of segment 2.
   EXPECT_TRUE(message_with(2, 1).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", in_two)))
       << message_with(2, 1);
@@ -642,8 +642,9 @@ TEST_F(WalDamage, ALogThatEndsBeforeAKnownBatchIsDamaged) {
   EXPECT_TRUE(has_lost_votes(node.restart()));
 }
 
-// A node has lost its vote, so it must not vote until it is repaired. During the repair, its new
-// log is damaged as well. Recovery must still report the vote as lost.
+// A node has lost its log, and has thereby forgotten whom it voted for. So it must not vote until
+// it is repaired. During the repair, its new log is damaged as well. Recovery must still report
+// that the vote is forgotten.
 TEST(WalRepair, AForgottenVoteStaysForgottenIfTheNewLogIsDamaged) {
   Node node(1);
   node.config.known_batch = 1;
@@ -668,9 +669,9 @@ TEST(WalRepair, ALogThatIsGoneIsDamaged) {
   EXPECT_TRUE(has_lost_votes(node.restart()));
 }
 
-// An unreadable write at the very end of the log may just have been interrupted by a crash. But if
-// another write follows it, even an empty one, it must once have been complete. Recovery must then
-// report damage.
+// If the last write in the log is unreadable, a crash may simply have interrupted it. But any later
+// write, even one without entries, proves that the unreadable write was once complete. Recovery
+// must then report damage.
 TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
   const std::vector<uint64_t> batch_ends = ends_in(3);
   ASSERT_TRUE(node.write(StorageWrite{}));
@@ -684,8 +685,8 @@ TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
 // ---- Repair
 
 // If the log is damaged near its beginning, the node starts a new, empty log. It keeps its term and
-// vote, which are repeated at the end of the old log. Recovery must keep reporting the damage at
-// every restart, until the node writes that its repair is complete.
+// vote, because the undamaged end of the old log has a copy of them. Recovery must keep reporting
+// the damage at every restart, until the node marks the new log as fully repaired.
 TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
   node.world.flip(segment_name(1), ends_in(1)[1] + 20, 1);
   ASSERT_EQ(node.start().outcome, Outcome::kDamaged);
@@ -834,8 +835,9 @@ TEST(WalRepair, CrashAtEveryDiskPoint) {
   crash_at_every_point_of_a_repair([](Node& node) { node.world.flip(segment_name(1), 400, 1); });
 }
 
-// Damages the log by copying the header of its first file into its second file. A power loss during
-// the repair can leave some of these old files behind, and recovery must cope with them.
+// Damages the log by copying the header of its first file into its second file. The power then
+// fails while the node is replacing the damaged log with a new one. Some files of the damaged log
+// may remain, and recovery must cope with them.
 TEST(WalRepair, CrashAtEveryDiskPointWithAStrayHeader) {
   crash_at_every_point_of_a_repair([](Node& node) {
     node.world.poke(segment_name(2), 0, node.media(1).substr(0, kSegmentRecordBytes));
@@ -992,9 +994,10 @@ TEST_F(WalDamage, ASegmentOfAnotherDirectoryIsSaid) {
       << recovered.message;
 }
 
-// Recovery treats an unreadable write as damage if it finds a later write behind it. A client could
-// fake such a later write inside its command. Recovery must not be fooled: if a crash interrupts
-// the write of this command, the log is not damaged.
+// An unreadable write at the end of the log is normal after a crash. Recovery reports damage only
+// if a later write follows it. A client could try to fake a later write, by sending a command whose
+// bytes look like the header of a write. If a crash interrupts the write of this command, recovery
+// must not report damage.
 TEST(WalCrash, CommandsCannotPassForABatch) {
   Node node(1, {8192, 8192});
   node.start();
@@ -1005,7 +1008,8 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
     BatchHeader header;
     header.own = {1, batch + kBatchRecordBytes + kRecordHeaderBytes + forged.size()};
     header.proven = header.own;
-    // A client can forge every field except the id of the data directory, which it does not know.
+    // A malicious client hides this fake header in its command. It can get every field right except
+    // the id of the data directory, which it does not know.
     header.directory_id = 0;
     append_batch_record(header, forged);
   }
@@ -1220,8 +1224,9 @@ TEST(WalSnapshot, AnUnreadableOneBehindACompactedLogIsDamage) {
   EXPECT_NE(recovered.message.find(name), std::string::npos) << recovered.message;
 }
 
-// The disk has lost the write of one piece of a snapshot, so the snapshot file still contains older
-// data at this place. This must be noticed before the snapshot is used.
+// One piece of a new snapshot file is replaced by a piece of a different snapshot. This imitates a
+// disk that loses a write and keeps its old data. The node must notice this before it uses the
+// snapshot.
 TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
   Node node(1);
   node.start();
@@ -1245,9 +1250,9 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                  .log_time_ns = 0,
                  .payload = "old"},
                 old);
-  // Secretly overwrite the piece with old data. The disk tells the snapshot store about every
-  // completed write. So label this write as belonging to snapshot 99, which does not exist, to make
-  // the store ignore it.
+  // Overwrite a piece of the snapshot with old data, without the snapshot store noticing. The disk
+  // reports every completed write to the store. But the store ignores this one, because the last
+  // argument says that it belongs to snapshot 99, which does not exist.
   node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)),
                         SnapshotStore::kFirstToken + (99 << 8));
   node.world.run();
@@ -1286,8 +1291,8 @@ TEST(WalSnapshot, CallsOfDroppedOnesCompleteInAnyOrder) {
   node.world.disk.set_latency({Duration(10), Duration(10), Duration(10), Duration(10)});
   node.wal->finish_snapshot();
   const std::string name = snapshot_name(LogIndex(2));
-  // The store renames a finished snapshot file, and then reads it back to check it. Wait for the
-  // rename, and then slow down this read, so that it is still in progress while the next snapshots
+  // When a snapshot is finished, its file is renamed, and then read back as a check. Wait for the
+  // rename, and then slow down the read, so that it is still in progress while the next snapshots
   // are written.
   while (!node.world.disk.size(name)) ASSERT_TRUE(node.world.step());
   node.world.disk.set_slowdown(1000);
@@ -1369,9 +1374,9 @@ TEST(WalSnapshot, CrashAtEveryDiskPoint) {
 TEST(WalFailure, AnyFailedCallStopsTheLog) {
   for (const DiskCall call : {DiskCall::kWrite, DiskCall::kSync, DiskCall::kCreate,
                               DiskCall::kRename, DiskCall::kSyncDirectory}) {
-    // Let the first call of this kind fail, then the second, and so on. Go as far as 16, because
-    // the first writes only fill the segment files with zeros, and the writes of log entries must
-    // be tested too.
+    // If `call` is kWrite, for example, let the first write fail, then the second, and so on. The
+    // first few writes only fill new log files with zeros. Going up to 16 makes sure that writes of
+    // log entries are tested too.
     for (uint64_t after = 1; after <= 16; ++after) {
       Node node(after);
       node.start();
@@ -1521,8 +1526,8 @@ TEST(WalFullDisk, ASnapshotWithoutRoomIsGivenUpAndGivesItsPartBack) {
   EXPECT_TRUE(node.write_snapshot(mark(1), {std::string(400, 'a'), std::string(400, 'b')}));
 }
 
-// The disk has no room for the next segment file. The log must give back the space that it has
-// already taken for this file, and make the next write wait. The write must complete once a
+// The disk fills up while the log is creating its next segment file. The log must free the space of
+// the unfinished file. A write that needs the new segment must wait, and must complete once a
 // snapshot has allowed the old segments to be deleted.
 TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   Node node(1);

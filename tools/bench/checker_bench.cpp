@@ -114,8 +114,9 @@ struct Family {
   // The number of increments with an unknown outcome, out of every 1000 increments.
   int64_t ambiguous_per_mille = 0;
   int64_t get_per_mille = 200;
-  // Sets an upper bound on the counters. With 50, for example, a counter may reach only 50 % of the
-  // sum of all its increments, and increments beyond that are rejected. 0 means no bound.
+  // The upper bound of each counter, as a percentage of the sum of all its increments. For example,
+  // with 50, increments that add up to 1000 give a bound of 500. An increment that would exceed the
+  // bound is rejected. 0 means no bound.
   int64_t upper_share_percent = 0;
   int64_t name_count = 1;
   // If true, the generator applies one increment twice. The history is then not linearizable, and
@@ -274,10 +275,10 @@ struct BenchOptions {
   size_t op_count = 10'000;
   uint64_t seed = 1;
   uint64_t budget = 1'000'000;
-  // Measure only histories with this many clients. 0 means any number.
+  // Run only the benchmarks that have this many clients. The value 0 turns this filter off.
   int64_t client_count = 0;
-  // Measure only histories with this share of unknown outcomes, per 1000 increments. The value -1
-  // selects all histories.
+  // Measure only histories in which this many of every 1000 increments have an unknown outcome. The
+  // value -1 selects all histories.
   int64_t per_mille = -1;
   int64_t name_count = 1;
   std::string only;  // only families whose names begin with this text
@@ -321,8 +322,9 @@ std::vector<Family> kinds(bool broken) {
   return families;
 }
 
-// Returns the settings of all histories to measure. These are all combinations of a kind of
-// history, a number of clients and a share of unknown outcomes, as far as `options` selects them.
+// Returns the settings of all histories to measure. There is one for each combination of the kind
+// of history, the number of clients, and the share of unanswered operations. Combinations that
+// `options` excludes are left out.
 std::vector<Family> selected(const BenchOptions& options) {
   std::vector<Family> families;
   for (const bool broken : {false, true}) {
@@ -368,17 +370,17 @@ int write_history(const BenchOptions& options) {
 // decide.
 //
 // Adds the word "masked" if an increment was deliberately applied twice, but the checker has found
-// no violation. This happens if another increment with an unknown outcome can explain the extra
-// amount.
+// no violation. This happens if the extra amount could also have come from another increment, whose
+// outcome is unknown.
 std::string cell(const Measured& measured, Verdict expected) {
   const Verdict verdict = measured.result.verdict;
   if (verdict == Verdict::kUnknown) return "unknown";
   return fmt::format("{:.1f}{}", measured.ms, verdict == expected ? "" : " masked");
 }
 
-// Prints a table of the checker's running times. Each row is one kind of history (see kinds()).
-// Each column stands for a number of clients and a share of unknown outcomes, such as "20 clients,
-// 1%".
+// Prints a table of the checker's running times. Each row is one kind of history (see kinds()). The
+// columns have titles such as "20 clients, 1%", which means that 20 clients took part and 1% of the
+// operations have an unknown outcome.
 void print_table(const BenchOptions& options, bool broken) {
   std::string head = broken ? "| deltas, one applied twice |" : "| deltas |";
   std::string rule = "|---|";
@@ -406,8 +408,8 @@ void print_table(const BenchOptions& options, bool broken) {
   fmt::print("\n");
 }
 
-// Shows how the time depends on the length of the history. Uses only kinds of histories for which
-// the checker nearly always reaches a verdict, even if the history is long.
+// Shows how the checker's running time grows with the length of the history. Uses only kinds of
+// histories for which the checker nearly always reaches a verdict at any length.
 void print_growth(const BenchOptions& options) {
   const size_t op_counts[] = {10'000, 100'000, 1'000'000};
   fmt::print("| deltas | clients | unknown |");
@@ -429,8 +431,8 @@ void print_growth(const BenchOptions& options) {
   fmt::print("\n");
 }
 
-// Checks that the parser of the simulator's history format can read and validate a million
-// operations per second.
+// Returns true if a history can be parsed and validated at a rate of at least a million operations
+// per second.
 bool read_fast_enough() {
   constexpr double kLinesPerSecondMin = 1e6;
   const Family family{.name = "", .deltas = {1, 10, 100}, .ambiguous_per_mille = 10};

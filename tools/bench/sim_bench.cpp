@@ -1,6 +1,6 @@
-// sim_bench: measures the speed of the simulator, in events per second and in seeds per core and
-// hour. It simulates one seed after the other in a single process, with random parameters and
-// faults, and with all correctness checks enabled. `./dev bench parts` runs this program.
+// sim_bench: measures the speed of the simulator, in events per second and in runs per hour on one
+// CPU core. It simulates one run after the other, each with its own seed, random parameters and
+// random faults. All correctness checks are enabled. `./dev bench parts` starts this program.
 #include <fmt/format.h>
 
 #include <algorithm>

@@ -141,8 +141,9 @@ struct Gaps {
   double cpu_longest = 0;
 };
 
-// Applies increments to a state machine with 1,000,000 counters or records, and measures the time
-// from one increment to the next.
+// Measures how long background work, such as taking a snapshot, delays increments. It applies
+// increments to a state machine with 1,000,000 counters or records, and measures the pauses between
+// them.
 class Bench {
  public:
   explicit Bench(bool has_records)
@@ -160,9 +161,9 @@ class Bench {
   // Measures how much background work delays increments. Applies increments for at least `turn_ns`
   // nanoseconds, and returns the longest pause between two of them.
   //
-  // After every 16 increments, it calls `step(has_time_left)` to do some background work. The
-  // measurement ends when the time is up and `step` returns true, which means that its work is
-  // complete.
+  // After every 16 increments, it calls `step` to do some background work. The argument of `step`
+  // is true until the time is up. The measurement then continues until `step` returns true to say
+  // that its work is complete.
   template <class Step>
   Gaps turn(int64_t turn_ns, Step step) {
     Gaps gaps;
@@ -227,8 +228,8 @@ class Snapshots {
   Snapshots(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
       : state_(state), file_(file), piece_bytes_(piece_bytes) {}
 
-  // Does a small part of the work on the current snapshot. `time` says whether the benchmark has
-  // time left. If so, a new snapshot begins when the previous one is finished. Returns true once
+  // Does a small part of the work on the current snapshot, or begins the next snapshot. Pass false
+  // for `time` once the benchmark's time is up, so that no new snapshot begins. Returns true once
   // the time is up and the last snapshot is written.
   bool step(bool time) {
     if (!file_.idle()) return false;

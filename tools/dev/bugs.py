@@ -51,8 +51,8 @@ BUILD = TREE / "build" / "release"
 NOT_COPIED = {"build", ".git", "__pycache__"}
 # tallysim is built from these files and folders.
 SOURCES = ("CMakeLists.txt", "CMakePresets.json", "core", "storage", "sim", "scenarios", "tools")
-# The planted bugs that --smoke selects. `./dev check` always tests these, while `./dev check
-# --full` tests all bugs.
+# The bugs that --smoke selects. Each is inserted into the code on purpose, to check that it is
+# detected. `./dev check` tests only these bugs, and `./dev check --full` tests all of them.
 SMOKE = ("reply-on-append", "no-log-check-in-vote", "prev-term-unchecked",
          "append-from-stale-term", "quorum-off-by-one", "ack-without-sync", "local-leader-read",
          "retry-without-dedup", "timer-not-randomised", "clock-in-apply")

@@ -26,13 +26,14 @@ import sys
 import tempfile
 import urllib.parse
 
-# Use a separate configuration file. Otherwise, openssl would read the one of the system, and add
-# its extensions to the certificates.
+# A minimal configuration file for openssl. Without it, openssl would read the system-wide
+# configuration, which can add unwanted X.509 extensions to the certificates.
 CONFIGURATION = "[req]\ndistinguished_name=name\n[name]\n"
 KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
 AUTHORITY_DAYS = 3650
 PERMISSIONS = ("read", "count", "administer")
-# The certificates that a new directory gets if the user names no others.
+# The defaults for --nodes (ID=HOST,...) and --clients (NAME=PERMISSION,...). They say which
+# certificates to create in a new directory.
 NEW_NODES = "1=localhost,2=localhost,3=localhost"
 NEW_CLIENTS = "client=count,admin=administer"
 

@@ -1,6 +1,7 @@
 // Converts the messages, log entries and snapshots of libraft to bytes and back.
 //
-// The functions that read bytes allocate memory with raft_malloc(), because the library frees it.
+// The decoding functions allocate their results with raft_malloc(), because libraft later frees
+// this memory itself.
 #pragma once
 
 extern "C" {

@@ -84,7 +84,8 @@ class Node final : public sim::SystemNode {
 
   sim::NodeEnv& env_;
   Store store_;
-  // The library's functions that only read this struct still take a pointer that is not const.
+  // This is `mutable` because libraft takes a non-const pointer to it, even in functions that only
+  // read it.
   mutable raft raft_ = {};
   raft_io io_ = {};
   raft_fsm fsm_ = {};
@@ -210,8 +211,8 @@ void Node::send(raft_io_send* request, const raft_message& message, raft_io_send
                         fmt::format("the receiver of its {} is {}", encoded.name,
                                     to == kNoNode ? "node 0" : "an invalid number"));
   }
-  // If this message refuses a vote or an append, add it to the trace. It would not appear there
-  // otherwise, because the trace shows only changes of the node's status.
+  // Add a line to the trace if this node refuses a vote request or an append request. The refusal
+  // would otherwise be invisible, because the trace shows only changes of the node's status.
   if (is_refusal(message) && env_.is_traced()) env_.trace("answers: " + encoded.text);
   outputs_.push_back([=, this, encoded = std::move(encoded)]() mutable {
     env_.send(to, std::move(encoded));
@@ -355,7 +356,7 @@ void Node::change_one_voter(const std::vector<NodeId>& wanted) {
   }
 }
 
-// ---- The node's state for the simulator's oracles, read from public fields of libraft's structs
+// ---- The node's state for the simulator's checks, read from public fields of libraft's structs
 
 // libraft keeps its log in a ring buffer. The oldest entry has the log index `log.offset` + 1, and
 // is stored in `log.entries[log.front]`.

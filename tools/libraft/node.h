@@ -1,4 +1,5 @@
-// A node of a counter service that replicates its counters with libraft, and runs in the simulator.
+// A node of a counter service that is built on libraft, a third-party Raft library, instead of
+// Tally's own Raft. The node runs in the simulator.
 #pragma once
 
 #include <memory>
@@ -9,8 +10,8 @@ namespace tally::libraft {
 
 // Starts a node, which recovers its state from the disk of `env`.
 //
-// Destroying the node leaks the memory that libraft has allocated. To be able to free this memory,
-// the caller should install its own allocator with raft_heap_set().
+// The node's destructor does not free the memory that libraft has allocated. To avoid a leak, the
+// caller should give libraft its own allocator with raft_heap_set(), and free this memory itself.
 std::unique_ptr<sim::SystemNode> start_node(sim::NodeEnv& env);
 
 }  // namespace tally::libraft

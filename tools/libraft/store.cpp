@@ -28,8 +28,8 @@ Store::Store(sim::NodeEnv& env)
 // Creates the initial state of a new group, as raft_bootstrap() would: term 1, and one log entry
 // that lists the first members.
 //
-// This state is never written to disk, but is created again at every start. In a real cluster, it
-// is written before the nodes start, so a simulated crash must not be able to damage it.
+// A real cluster stores this state before its nodes start, so no crash can damage it. To get the
+// same effect, the simulation keeps it off the disk, and creates it again at every start.
 void Store::bootstrap() {
   raft_configuration members;
   raft_configuration_init(&members);

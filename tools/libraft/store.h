@@ -43,9 +43,9 @@ class Store final : private DiskClient {
   void append(std::span<const raft_entry> entries, Done done);
   // Removes the entry at `index` and all entries after it.
   void truncate(raft_index index);
-  // Saves the snapshot, and deletes the log entries that it covers, but keeps the last `trailing`
-  // of them. If `trailing` is 0, deletes the whole log. libraft passes 0 for a snapshot that it has
-  // received from the leader.
+  // Saves the snapshot, and deletes the log entries that it covers, except for the last `trailing`
+  // of them. The value 0 is special: it deletes the whole log, even entries after the snapshot.
+  // libraft passes 0 for a snapshot that it has received from the leader.
   void save_snapshot(const raft_snapshot& snapshot, unsigned trailing, Done done);
 
   // Simulates the delay of a disk read, and then calls `done`.

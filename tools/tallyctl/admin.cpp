@@ -81,7 +81,8 @@ std::string node_json(const NodeAnswer& answer) {
 }
 
 // If a node does not belong to the group, returns a line that says so, and what the user can do.
-// Otherwise, returns an empty string. `leader` may be null.
+// Otherwise, returns an empty string. The leader's list of members decides, so the result is also
+// empty if no leader was found (`leader` is null).
 std::string membership_trouble(const NodeAnswer& answer, const net::Status* leader) {
   if (leader == nullptr || leader->members().empty()) return {};
   const bool is_member =
@@ -89,8 +90,9 @@ std::string membership_trouble(const NodeAnswer& answer, const net::Status* lead
                   [&](const net::Member& member) { return member.id() == answer.id.value(); });
   const uint64_t id = answer.id.value();
   if (answer.message.status().role() == "waiting") {
-    // The node still says that it waits to be added, but the leader has already added it and is
-    // connected to it. So the node is just receiving its data, and the user need not do anything.
+    // The node says that it waits to be added. If the leader has already added the node and is
+    // connected to it, the node only needs time to receive the group's data. The user need not do
+    // anything.
     if (is_member && is_connected(*leader, id)) return {};
     const std::string command = members_command_text(printable(leader->group()));
     return is_member
@@ -154,7 +156,8 @@ void print_table(const std::vector<NodeAnswer>& answers) {
   fmt::print("{}{}", errors, refused_nodes(answers));
 }
 
-// Returns a text such as ", priority 5" if the node says that it does not have the usual priority.
+// Returns the priority that node `id` has for becoming the leader, as a text such as ", priority
+// 5". Returns an empty string if the node has not reported a priority, or has the default of 1.
 std::string priority_text(uint64_t id, const std::vector<NodeAnswer>& answers) {
   for (const NodeAnswer& answer : answers) {
     const net::Status& status = answer.message.status();
@@ -168,7 +171,8 @@ std::string priority_text(uint64_t id, const std::vector<NodeAnswer>& answers) {
 struct Shot {
   NodeId node;
   std::string address;
-  // "ok", "not_applied" or "unknown". Empty while the snapshot is not finished.
+  // Whether the node has taken the snapshot: "ok" if it has, "not_applied" if it has not, or
+  // "unknown". Empty while tallyctl is still waiting for the result.
   std::string outcome;
   std::string text;
   uint64_t snapshot_index = 0;
@@ -185,9 +189,9 @@ void print_shot(const ClusterFlags& flags, const Shot& shot) {
              json_string(shot.text), shot.node.value());
 }
 
-// Finds out which nodes need a new snapshot, and returns one Shot for each node. If a node needs a
-// snapshot, its `outcome` is left empty. A node is skipped if it has not answered, or has applied
-// nothing since its last snapshot.
+// Finds out which nodes need a new snapshot, and returns one element for every node. Its `outcome`
+// is left empty if the node should take a snapshot. It is already filled in if the node has not
+// answered, or has applied nothing since its last snapshot.
 std::vector<Shot> find_what_is_new(const std::vector<NodeAnswer>& answers) {
   std::vector<Shot> shots;
   for (const NodeAnswer& answer : answers) {
@@ -344,12 +348,13 @@ std::string refused_nodes(const std::vector<NodeAnswer>& answers) {
              answer.message.status().leader() == leader->id();
     });
   };
-  // Maps (refused node, reason) to the nodes that refuse it. If several nodes refuse a node for the
-  // same reason, the reason is then printed only once.
+  // Maps (node, reason) to the nodes that refuse that node's connections for that reason. This way,
+  // each reason is printed only once, even if several nodes give it.
   std::map<std::pair<uint64_t, std::string>, std::vector<uint64_t>> refusing;
-  // Maps a node outside the working group to the healthy nodes that it refuses. For example, a node
-  // that was started with the wrong data directory refuses all others. This case gets its own
-  // message, because here the user must fix the node that refuses.
+  // For each node that neither leads nor follows the leader: the healthy nodes whose connections it
+  // refuses. For example, a node that was started with the wrong data directory refuses all others.
+  // These refusals are reported separately, because the user must fix the refusing node, not the
+  // refused ones.
   std::map<uint64_t, std::vector<uint64_t>> refused_by_outsider;
   for (const NodeAnswer& answer : answers) {
     const uint64_t id = answer.id.value();
@@ -517,8 +522,8 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
     const auto answers = ask_status(cluster, std::min(left_until(until), kPollTimeout));
     const net::Status* now = find_leader(answers);
     if (now != nullptr && now->id() != leader->id() && now->term() > leader->term()) {
-      // A new leader was elected. This is a success, unless the user has asked for a different
-      // node.
+      // A new leader was elected. This is a success if it is the node that the user has asked for,
+      // or if the user has named no node (`to` is 0).
       return {.exit = to == 0 || now->id() == to ? kExitDone : kExitNotApplied,
               .leader = now->id(),
               .term = now->term()};

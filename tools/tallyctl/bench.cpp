@@ -90,9 +90,9 @@ class Bench {
   // Holds the data of one operation in flight, and is then reused for the next one. Each client has
   // options_.pipeline slots, which limits its number of operations in flight.
   struct Slot {
-    // The client number under which this slot's operations appear in the history file. After an
-    // operation with an unknown outcome, the slot gets a new number, because `tallysim check` does
-    // not allow such a client to continue.
+    // The client number that the history file shows for the operations that use this Slot. After an
+    // operation with an unknown outcome, the Slot gets a new number, because `tallysim check`
+    // allows no further operations from a client after such an outcome.
     uint64_t lane = 0;
     uint64_t sequence = 0;
     bool busy = false;
@@ -107,8 +107,8 @@ class Bench {
   struct Load {
     std::unique_ptr<CtlClient> client;
     std::vector<Slot> slots;
-    // The indexes of the free slots that are waiting to start their next operation (see
-    // begin_held()). Not used with --rate.
+    // The indexes of the elements of `slots` whose operation has ended, and whose next operation
+    // could not start yet (see begin_held()). Not used with --rate.
     std::vector<size_t> held;
   };
 
@@ -145,8 +145,8 @@ class Bench {
   const Bytes only_counter_;
   Loop loop_;
   std::deque<Load> loads_;
-  // Used only with --rate: the queue of slots that are free for a new operation. Each element is a
-  // client and an index into its `slots`.
+  // Used only with --rate: the queue of free slots. A slot holds one operation of a client while it
+  // is in flight. Each element is a client and an index into its `slots`.
   std::deque<std::pair<Load*, size_t>> idle_;
   Time began_at_;
   Time ends_at_;
@@ -162,8 +162,8 @@ class Bench {
   // Latencies measured from the time at which each operation should have started. They include the
   // time in which an operation had to wait because all clients were busy.
   Latencies latencies_;
-  // Latencies measured from the time at which each operation was first sent. They do not include
-  // the time in which an operation had to wait because all clients were busy.
+  // Latencies measured from the time at which each operation was first sent. If an operation was
+  // sent late because all clients were busy, that delay is not included.
   Latencies since_sent_;
   std::FILE* history_ = nullptr;
   std::string history_error_;  // why the history could not be written; empty: no error
@@ -196,8 +196,9 @@ void Bench::add_load(uint64_t number, NodeId leader) {
       [this, &load](const Client::Done& done, Time now) { on_done(load, done, now); });
 }
 
-// Starts the next operation of a client, and stores its data in the free slot `index`. The latency
-// of the operation is measured from the time `due`.
+// Starts the next operation of the client `load`, and keeps track of it in load.slots[index], which
+// must be free. `due` is when the operation should have started. Its latency is measured from then,
+// so a late start counts as latency.
 void Bench::begin(Load& load, size_t index, Time due, Time now) {
   Slot& slot = load.slots[index];
   const uint64_t number = begun_++;
@@ -277,12 +278,11 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
   }
 }
 
-// Starts a new operation in each free slot in `load.held`, as long as the client has room. Used
-// only without --rate.
+// Starts the next operation in each of the client's idle slots, which `load.held` lists. A slot
+// runs one operation at a time. Used only without --rate.
 //
-// A slot normally starts its next operation at once. It must wait only if an earlier answer is very
-// late, because a client may be at most 63 requests ahead of its oldest unanswered one (see
-// kSessionWindow).
+// Slots stay idle if an earlier answer is very late, because a client may be at most 63 requests
+// ahead of its oldest unanswered one (see kSessionWindow).
 void Bench::begin_held(Load& load, Time now) {
   while (!load.held.empty() && load.client->has_room() && may_begin(now)) {
     const size_t slot = load.held.back();

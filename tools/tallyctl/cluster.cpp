@@ -32,7 +32,8 @@ std::string printable(std::string_view text) {
     const size_t size = std::max<size_t>(utf8_sequence_bytes(text), 1);
     const auto byte = [&](size_t i) { return static_cast<uint8_t>(text[i]); };
     const bool control = byte(0) < 0x20 || byte(0) == 0x7F || (byte(0) >= 0x80 && size == 1) ||
-                         // The control characters U+0080 to U+009F consist of two bytes in UTF-8.
+                         // Also catch the control characters U+0080 to U+009F. In UTF-8, they are
+                         // 0xC2 followed by a byte below 0xA0.
                          (byte(0) == 0xC2 && byte(1) < 0xA0);
     if (control) {
       for (size_t i = 0; i < size; ++i) out += fmt::format("\\x{:02x}", byte(i));
@@ -131,8 +132,9 @@ void CtlClient::leave() {
 void CtlClient::settle() {
   const Time now = monotonic_now();
   if (now >= client_.due()) {
-    // If an attempt has timed out, close the connections that are still in their handshake. This
-    // tells client_ that its requests for these connections were never sent.
+    // If an attempt has timed out, close the connections that are still in their handshake.
+    // network_ then reports to client_ that the requests queued on them were never sent, and so
+    // cannot have taken effect.
     if (now >= client_.deadline()) network_.give_up_handshakes();
     client_.wake(now);
   }
@@ -495,8 +497,8 @@ Cluster with_new_members(Cluster cluster) {
     if (members.size() > static_cast<int>(kMembersMax)) continue;
     for (const net::Member& member : members) {
       const PeerAddress found{NodeId(member.id()), member.address()};
-      // Skip a member whose address is missing, invalid or out of date. The group's original
-      // members normally have no address in this list, because their addresses come from --peers.
+      // Skip a member whose address is missing, invalid or out of date. A missing address is normal
+      // for the group's original members, because the nodes know their addresses from --peers.
       if (!members_error({found}).empty() || has_moved_from(found, cluster)) continue;
       // Before adding this member, remove outdated entries: those with the same id or the same
       // address.
@@ -505,9 +507,9 @@ Cluster with_new_members(Cluster cluster) {
       });
       cluster.nodes.push_back(found);
     }
-    // The list of members has no addresses for the group's original nodes. So also look at the
-    // peers to which the answering node is connected, and add those that are missing from
-    // `cluster`.
+    // The list of members has no addresses for the group's original nodes. But `answer` also lists
+    // the peers to which its sender is connected, with their addresses. Add those peers that are
+    // missing from `cluster`.
     const auto& peers = answer.message.status().peers();
     if (members.empty() || peers.size() > static_cast<int>(kMembersMax)) continue;
     for (const net::Status::Peer& peer : peers) {

@@ -77,9 +77,9 @@ class CtlClient final : private ClientNetworkOwner {
 
   CtlClient(Loop& loop, const Cluster& cluster, const ClientConfig& config, OnDone on_done);
 
-  // Starts an operation. When the operation has ended, the callback `on_done` of the constructor
-  // gets its result. The result contains `operation_id`, so that the caller knows which operation
-  // has ended.
+  // Starts an operation. When it has ended, its result goes to the callback that was passed to the
+  // constructor. The result contains `operation_id`, so that the caller knows which operation has
+  // ended.
   // REQUIRES: fewer than ClientConfig::operations_max operations are in progress.
   void start(Time now, uint64_t operation_id, Client::Operation operation);
   // Adds nodes that this client can use, or changes their addresses.
@@ -90,15 +90,16 @@ class CtlClient final : private ClientNetworkOwner {
   // Handles timeouts, reports the operations that have ended, and sends the queued requests. Must
   // be called after every iteration of the event loop.
   void settle();
-  // Returns the latest time at which settle() must be called again, even if no message arrives.
+  // Returns the deadline for the next call of settle(). That call is needed even if no message
+  // arrives.
   Time due() const { return client_.due(); }
   size_t open_count() const { return client_.open_count(); }
   bool has_room() const { return client_.has_room(); }
   // Returns an error message with the last problem of each node, such as "node 2 at HOST:PORT:
   // disk_full; node 3 at ...". Returns an empty string if there was no problem.
   std::string troubles() const;
-  // Returns why an operation has failed. If it has timed out, returns the last error that a node
-  // has reported, if any, because that tells the user more than "timeout".
+  // Returns why an operation has failed. After a timeout, the last error from a node tells the user
+  // more, so it is returned instead. If there was no such error, the result is kTimedOut.
   Reason reason_of(const Client::Done& done) const {
     return done.reason == Reason::kTimedOut ? last_reason_ : done.reason;
   }
@@ -107,9 +108,9 @@ class CtlClient final : private ClientNetworkOwner {
   bool finds_no_leader() const {
     return last_reason_ == Reason::kNotLeader || last_reason_ == Reason::kNoMajority;
   }
-  // Returns true if most nodes seem to be down, so that it is useless to wait for a read. This is
-  // assumed if some nodes answer, and all of these say that they have had no leader for a long
-  // time.
+  // Returns true if most nodes seem to be down, so that it is useless to wait for a read. The sign
+  // of this is that every reachable node reports having had no leader for a long time. Returns
+  // false if no node has answered.
   bool finds_no_majority() const;
   // Returns the node that was the last to answer, or kNoNode if no node has answered.
   NodeId last_node() const { return last_node_; }
@@ -118,9 +119,9 @@ class CtlClient final : private ClientNetworkOwner {
   bool is_refused_by_all() const { return network_.refusal_count() == troubles_.size(); }
   // Returns true if this client has tried to connect to every node, and all attempts have failed.
   bool has_reached_nobody() const;
-  // Returns an error message if no node can be reached and the flag --peers is to blame: it is
-  // missing, or all its host names are unknown. Retrying would not help then. Otherwise, returns an
-  // empty string. `has_peers` is true if the user has given --peers.
+  // Checks whether the flag --peers is the reason why no node can be reached: the flag is missing,
+  // or all its host names are unknown. Returns an error message if so, and an empty string if not.
+  // Retrying does not help after this error. `has_peers` is true if the user has given --peers.
   std::string peers_error(bool has_peers) const;
   // Returns true if more than half of the nodes have refused the handshake, and none has accepted
   // it. The remaining nodes are then too few to execute an operation.
@@ -146,8 +147,8 @@ class CtlClient final : private ClientNetworkOwner {
   Client client_;
   ClientNetwork network_;
   OnDone on_done_;
-  // The arrival time of the first message since the last call of settle(). Empty if there was no
-  // message.
+  // The arrival time of the first message in this iteration of the event loop, or empty if none has
+  // arrived yet. Later messages reuse this time, which saves reading the clock.
   std::optional<Time> heard_at_;
   std::vector<Client::Send> sends_;  // used by collect(); kept here to reuse its memory
   std::vector<Client::Done> dones_;  // used by collect(); kept here to reuse its memory
@@ -158,7 +159,7 @@ class CtlClient final : private ClientNetworkOwner {
   NodeId last_node_ = kNoNode;
 };
 
-// Returns an explanation of `reason` for people, or an empty string if the name of the reason is
+// Returns a human-readable explanation of `reason`, or an empty string if the name of the reason is
 // clear enough.
 std::string_view explanation(Reason reason);
 // Returns a text for people that says why an operation of `client` has failed. It contains the name
@@ -175,8 +176,8 @@ struct NodeAnswer {
   net::NetMessage message;
   // The reason why the node has not answered. Empty if it has answered.
   std::string error;
-  // True if this node has refused the client, and no other node has accepted it. Only refusals that
-  // a retry would not fix are meant, such as for a wrong cluster name.
+  // True if this node has refused the client, and no other node has accepted the client. A refusal
+  // counts only if a retry would not help, for example if the cluster name is wrong.
   bool refused = false;
   bool timed_out = false;  // the waiting has ended before there was an answer or an error
 };
@@ -187,8 +188,8 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
                                   Duration timeout,
                                   const std::function<bool(const NodeAnswer&)>& enough = {});
 
-// Returns true if the user has not specified --peers, and no node at the default addresses has
-// answered.
+// Returns true if the user has probably forgotten --peers: the flag is missing, and none of the
+// default addresses has answered.
 bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers);
 
 // Returns an error message if most nodes refuse this client and none accepts it. The message
@@ -208,11 +209,12 @@ inline constexpr Duration kLookUpPatience = std::chrono::milliseconds(100);
 // not help him: each node must prove with its certificate that it belongs to the cluster, no matter
 // who has named its address. Without TLS, he could already answer all requests himself.
 Cluster with_new_members(Cluster cluster);
-// Asks all nodes for their status. If the leader says that a node is no longer a member, this node
-// gets the role "removed", whatever it says itself.
+// Asks all nodes for their status. A node that the leader no longer lists as a member gets the role
+// "removed" in the result, even if that node reports another role.
 std::vector<NodeAnswer> ask_status(const Cluster& cluster, Duration timeout);
-// Returns true if the leader is connected to the member `node`. A member that was restarted with a
-// new data directory is not connected, because the leader refuses it.
+// Returns true if the leader is connected to the member `node`. A running member is not always
+// connected: if its data directory was replaced, the leader no longer recognises it and refuses the
+// connection.
 bool is_connected(const net::Status& leader, uint64_t node);
 // Returns the status of the leader with the highest term. Returns null if no node says that it is
 // the leader.

@@ -77,7 +77,8 @@ class CounterWalk {
   int run();
 
  private:
-  // The id of the operation that reads the next page. All other operations remove a counter.
+  // The list of counters is read from the cluster page by page. This is the id of the operation
+  // that reads the next page. An operation with any other id removes a counter.
   static constexpr uint64_t kPage = 0;
 
   static ClientConfig config_of(const ClusterFlags& flags, const Cluster& cluster);
@@ -150,8 +151,8 @@ int CounterWalk::run() {
   return left_some ? kExitNotApplied : kExitDone;
 }
 
-// Starts to remove the queued counters, as many at a time as the client allows. Once they are all
-// done, asks the cluster for the next page of counters.
+// Sends requests to remove the counters in to_remove_, until the client has reached its limit of
+// unanswered requests. Once all removals are done, asks the cluster for the next page of counters.
 void CounterWalk::start_next() {
   if (failure_) return;
   while (!to_remove_.empty() && client_.has_room()) {
@@ -169,8 +170,9 @@ void CounterWalk::start_next() {
 // has changed the counter in the meantime, the request is therefore refused, and that change is not
 // lost.
 void CounterWalk::remove(Counter&& counter) {
-  // Removing a counter with the value -2^63 takes two steps, because +2^63 does not fit into 64
-  // bits. The first step brings the counter to -1, and on_removed() then queues it again.
+  // A counter is removed by adding the negative of its value. For -2^63, this takes two steps,
+  // because +2^63 does not fit into an int64_t. The first step brings the counter to -1, and
+  // on_removed() then queues the second step.
   const bool is_lowest = counter.value == std::numeric_limits<int64_t>::min();
   const int64_t delta = is_lowest ? std::numeric_limits<int64_t>::max() : -counter.value;
   const int64_t rest = counter.value + delta;
@@ -223,11 +225,11 @@ void CounterWalk::on_removed(const Client::Done& done) {
     }
     return;
   }
-  // It is not a failure if the removal is rejected because another client has changed the counter
-  // in the meantime. This shows up in two ways:
+  // A counter is removed by subtracting its value. This is rejected if another client has changed
+  // the counter in the meantime, which does not count as a failure. There are two cases:
   // - kRefused: The counter has a different value now.
-  // - kRecordsFull: The counter is already gone. Our subtraction would create it again, and the
-  //   cluster has no room for that.
+  // - kRecordsFull: The counter is already gone. The subtraction would create it again, and the
+  //   cluster has no room for another counter.
   const bool has_changed = done.reason == Reason::kRefused || done.reason == Reason::kRecordsFull;
   if (!has_changed && !failure_) failure_ = done;
 }
@@ -251,7 +253,7 @@ int CounterWalk::tell_failure() {
 }
 
 // Prints how many counters were found and removed. `failed` is true if the command could not be
-// completed. tell_failure() then prints why.
+// completed. The reason for the failure is printed separately, by tell_failure().
 void CounterWalk::tell_removed(bool failed) const {
   if (flags_.json) {
     fmt::print("{{\"found\":{},\"removed\":{}}}\n", found_count_, removed_count_);

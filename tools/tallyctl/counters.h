@@ -1,8 +1,8 @@
 // `tallyctl counters`: lists the counters of the cluster, and removes those that nobody needs.
 //
-// Every client that may count can also create counters. So a faulty or malicious client can fill
-// the cluster with useless counters, until no new ones are allowed (--counters-max of tallyd). With
-// this command, an administrator can find and remove them.
+// Every client that is allowed to increment counters can also create new ones. So a faulty or
+// malicious client can fill the cluster with useless counters, until tallyd's limit --counters-max
+// is reached. With this command, an administrator can find and remove them.
 #pragma once
 
 #include <string>

@@ -26,8 +26,8 @@ constexpr Duration kPollInterval = milliseconds(100);
 // If the leader refuses a change, the command keeps trying for this long before it gives up. Some
 // refusals last only a moment, for example when the leader was just elected.
 constexpr Duration kRefusalPatience = milliseconds(1500);
-// How long to wait for a new node that does not answer yet, because the user may just have started
-// it.
+// How long to wait for a new node to answer. The user may have started it only a moment ago, so it
+// may not be ready yet.
 constexpr Duration kStartPatience = std::chrono::seconds(3);
 // A new node first gets the log as a learner, which does not vote. It may become a voter when it
 // lacks at most this many log entries.
@@ -54,9 +54,9 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
 // means that there is no majority now. `silent` contains the members that do not answer.
 int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
-  // `silent` lists the members that did not answer before the change. That says nothing about a new
-  // node that reuses such an id (directory_id is not 0), or about a node at a new address. This
-  // command has just talked to those nodes, so they are running.
+  // A member in `silent` did not answer before the change. It still counts as running if the change
+  // gives it a new address, or replaces it with a new node, because tallyctl has just talked to
+  // that node. In `members`, only new nodes have a directory_id other than 0.
   const auto is_running = [&](uint64_t id) {
     return !silent.contains(id) || members.at(id).directory_id() != 0 ||
            members.at(id).address() != silent.at(id).address();
@@ -65,14 +65,15 @@ int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
          static_cast<int64_t>(voters.size() / 2 + 1);
 }
 
-// Returns how many more voters may fail while the members change from `before` to `after`. During
-// the change, the group needs a majority of both the old and the new voters.
+// Returns how many of the running voters may fail without stopping the group, while the members
+// change from `before` to `after`. During the change, the group needs a majority of both the old
+// and the new voters.
 int64_t spare_count_during(const MemberMap& before, const MemberMap& after,
                            const MemberMap& silent) {
   return std::min(spare_count(before, silent), spare_count(after, silent));
 }
 
-// Returns the members that get another address in the step from `before` to `after`.
+// Returns the members whose address in `after` differs from their address in `before`.
 std::vector<net::Member> moved(const MemberMap& before, const MemberMap& after) {
   std::vector<net::Member> moved;
   for (const auto& [id, member] : after) {
@@ -128,8 +129,8 @@ struct Problem {
 // What the next step of a change waits for. If the reason is empty, the step need not wait.
 struct Delay {
   std::string reason;
-  // How many log entries and snapshot pieces the learner has received so far. As long as this
-  // number changes, the learner is making progress, and the command keeps waiting for it.
+  // How many log entries and snapshot pieces the node that is catching up has received so far. As
+  // long as this number changes, the node is making progress, and the command keeps waiting for it.
   uint64_t received = 0;
 };
 
@@ -172,9 +173,9 @@ class Changer {
   Cluster cluster_;
   std::vector<NodeAnswer> answers_;  // the newest answer of each node
   net::Status leader_;               // the newest status of the leader
-  // The members that the group should have in the end. This is usually a single list. To replace a
-  // node by a new one with the same id, there are two lists: first the group without the old node,
-  // and then the group with the new one.
+  // The lists of members that the group must reach, one after the other. Usually, there is only one
+  // list. Replacing a node by a new one with the same id takes two: first the group without the old
+  // node, and then the group with the new one.
   std::vector<MemberMap> targets_;
   std::string told_;
   // True if the leader has refused a change because this client has no permission for it.
@@ -195,9 +196,9 @@ bool Changer::ask_leader() {
   return true;
 }
 
-// Asks the node that `text` names (ID=HOST:PORT) for its status, and stores its id and address in
-// `member`. Keeps trying for a while, because the node may still be starting. If it does not
-// answer, the error message includes `advice` on how to start it.
+// Fetches the status of one node, which `text` gives as ID=HOST:PORT. Stores the node's id and
+// address in `member`. Keeps trying for a while, because the node may still be starting. If the
+// node does not answer, the error message includes `advice` on how to start it.
 Problem Changer::ask_node(const std::string& text, std::string_view advice, net::Member& member,
                           net::Status& status) const {
   Cluster only = cluster_;
@@ -227,8 +228,8 @@ Problem Changer::ask_node(const std::string& text, std::string_view advice, net:
   return {};
 }
 
-// Checks whether a new node is running and waits to be added to the group. `text` is the argument
-// of the user, in the form ID=HOST:PORT. On success, stores the description of the node in
+// Checks that a new node is running, and that it is waiting to be added to the group. `text` names
+// the node as the user typed it: ID=HOST:PORT. On success, stores the description of the node in
 // `member`.
 Problem Changer::meet_new_node(const std::string& text, net::Member& member) const {
   net::Status status;
@@ -238,8 +239,8 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
   member.set_directory_id(status.new_directory_id());
   const MemberMap now = members_of(leader_);
   if (member.directory_id() != 0) {
-    // The new node must already know at least one member, because it refuses connections from
-    // unknown nodes. That member will then tell it about the others.
+    // The new node refuses connections from nodes that it does not know. So it must already know at
+    // least one member, from which it can then learn the others.
     const bool knows_member =
         std::any_of(status.peers().begin(), status.peers().end(),
                     [&](const auto& peer) { return now.find(peer.id()) != now.end(); });
@@ -249,8 +250,8 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
                         member.id(), member.address()),
             kExitNotApplied};
   }
-  // The node is not waiting to be added. That is fine if an earlier run of this command has already
-  // added it at this address.
+  // The node does not report that it is waiting to join. This is an error, unless it is already a
+  // member with this address, for example because the user has run this command before.
   const auto old = now.find(member.id());
   if (old != now.end() && old->second.address() == member.address()) return {};
   return {fmt::format("node {} at {} is not waiting to be added. Start it with an empty data "
@@ -259,7 +260,8 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
           kExitNotApplied};
 }
 
-// Checks that a member is really running at its new address. `text` has the form ID=HOST:PORT.
+// Before the group changes a member's address, checks that the member is really running at the new
+// one. `text` names the member and the new address, as ID=HOST:PORT.
 //
 // A mistyped address would cut the member off. If the group lost its majority as a result, it could
 // not even commit a correction.
@@ -278,15 +280,15 @@ Problem Changer::meet_moved_node(const std::string& text) const {
       kExitNotApplied};
 }
 
-// Returns an error message if the group already has a node with the id of `member`, but with a
-// different data directory. Without this check, the command would wrongly conclude that the new
-// node has already been added.
+// Checks `member`, a node that the user wants to add. Returns an error message if the group already
+// has a node with the same id but a different data directory. Without this check, tallyctl would
+// find the id in the group, and wrongly conclude that `member` has already been added.
 Problem Changer::disk_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
   if (member.directory_id() == 0 || old == now.end()) return {};
-  // There is no conflict if the leader is already connected to the new node at this address. An
-  // earlier run of this command has then added the node, which may still be receiving its data.
+  // Report no error if the leader is already connected to the new node at this address. This means
+  // that an earlier run of this command has added the node, which may still be receiving its data.
   const bool has_moved =
       !old->second.address().empty() && old->second.address() != member.address();
   if (!has_moved && is_connected(leader_, member.id())) return {};
@@ -310,8 +312,8 @@ Problem Changer::mistaken_node(uint64_t replaced) const {
           kExitNotApplied};
 }
 
-// Adds the nodes in `list` to `members`. The list is an argument of the user, such as
-// "1,2,4=HOST:PORT". Nodes with an address are new.
+// Adds the nodes in `list` to `members`. The list comes from the command line. For example,
+// "1,2,4=HOST:PORT" names the current members 1 and 2, and the new node 4 with its address.
 Problem Changer::add_nodes(const std::string& list, bool votes, MemberMap& members) const {
   const MemberMap now = members_of(leader_);
   // Check for a trailing comma here, because std::getline() would silently ignore it.
@@ -390,9 +392,9 @@ Problem Changer::find_targets(const MembersChange& change) {
     members[change.node].set_address(change.address);
   } else {
     const bool is_new = added.directory_id() != 0;
-    // It is an error to replace a node that is not a member, unless the user is repeating a command
-    // that has already succeeded. We assume that this is the case if the new node is already a
-    // voter.
+    // It is normally an error to replace a node that is not a member. But if the new node is
+    // already a voter, assume that the user is repeating a command that has succeeded, and allow
+    // it.
     const bool is_done = members.contains(added.id()) && members[added.id()].votes();
     if (!is_member() && !is_done && change.node != added.id()) return unknown;
     const Problem problem = is_member() ? mistaken_node(change.node) : Problem();
@@ -409,9 +411,9 @@ Problem Changer::find_targets(const MembersChange& change) {
   return {};
 }
 
-// Returns the members after the next step from `now` towards `target`. If the step must wait
-// because a learner has not caught up yet, returns `now`, and describes the learner's progress in
-// `delay`.
+// The members are changed step by step, from the current list `now` to the list `target`. Returns
+// the list after the next step. If that step would give a vote to a learner that has not caught up
+// yet, returns `now` unchanged, and describes the learner's progress in `delay`.
 MemberMap Changer::next_step(const MemberMap& now, const MemberMap& target, Delay& delay) const {
   const net::Status::Peer unknown;
   const MemberMap next = step_towards(now, target);
@@ -444,7 +446,8 @@ MemberMap Changer::silent_members() const {
   return silent;
 }
 
-// Returns the current members, followed by the members after each step of the change.
+// Returns the lists of members that the group goes through: first the current list, and then the
+// list after each step of the change.
 std::vector<MemberMap> Changer::steps() const {
   std::vector<MemberMap> steps{members_of(leader_)};
   for (const MemberMap& target : targets_) {
@@ -497,8 +500,8 @@ void Changer::print_plan() const {
   }
 }
 
-// Prints the steps of the change as one JSON object, for other programs. docs/interfaces.md
-// describes its fields.
+// Prints the steps of the planned membership change as one JSON object, for other programs to read.
+// docs/interfaces.md describes its fields.
 void Changer::print_plan_json() const {
   const MemberMap silent = silent_members();
   std::vector<uint64_t> silent_ids;
@@ -595,9 +598,9 @@ std::string Changer::go_to(const MemberMap& target) {
           is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalPatience);
       if (is_final) return why;
     }
-    // Restart the timeout if the status text `why` has changed, because that shows progress. The
-    // exception is the wait for a learner. The text then contains the length of the leader's log,
-    // which grows even if the learner is stuck.
+    // Restart the timeout if the status text `why` has changed, because that shows progress. Do not
+    // restart it while waiting for a new node to catch up. The text then contains the length of the
+    // leader's log, so it changes even if that node is stuck.
     if (!waits && why != progress) until = monotonic_now() + timeout_of(flags_);
     progress = why;
     sleep_for(kPollInterval);

@@ -25,8 +25,8 @@ struct MembersChange {
   uint64_t node = 0;    // the member to remove, promote, move or replace
   std::string added;    // the new node, as ID=HOST:PORT
   std::string address;  // the new address of a member that moves
-  // For "set": the voters and the learners that the group must have. If the user has left out one
-  // of the two lists, the group keeps its current voters or learners.
+  // For `tallyctl members set`: the voters and the learners that the group should have afterwards.
+  // If the user has left out a list, that part of the group stays as it is.
   std::optional<std::string> voters;
   std::optional<std::string> learners;
   bool learner = false;     // add the node as a learner that never votes
@@ -34,8 +34,8 @@ struct MembersChange {
   bool all_groups = false;  // make the same change in every group that the leader's process hosts
 };
 
-// Adds the subcommands to `members`. When the command line is parsed, they set the fields of
-// `change`.
+// Defines the subcommands of `tallyctl members`. Parsing the command line later stores the user's
+// arguments in `change`.
 void add_members_verbs(CLI::App& members, MembersChange& change);
 
 // Changes the members, and waits until the change is complete. Prints its progress to stderr if

@@ -26,12 +26,12 @@ bool can_lead(const net::Status& node, const net::Status& leader) {
          !node.disk_full() && node.priority() >= leader.priority();
 }
 
-// Finds out who leads the groups, and who could lead them.
+// Finds out which node leads each Raft group of the cluster, and which other nodes could take over.
 class Survey {
  public:
   explicit Survey(Duration timeout) : timeout_(timeout) {}
 
-  // Asks the nodes for their status, and removes those from `cluster` that do not answer.
+  // Asks the nodes for their status. Nodes that do not answer are removed from `cluster.nodes`.
   std::vector<NodeAnswer> ask(Cluster& cluster) {
     std::erase_if(cluster.nodes,
                   [&](const PeerAddress& node) { return silent_.contains(node.address); });
@@ -162,8 +162,8 @@ int rebalance_command(const ClusterFlags& flags, const Cluster& cluster) {
                result.error.empty() ? "another node has won the election. Repeat the command"
                                     : result.error);
     exit = result.exit;
-    // kExitUsage means that this client has no permission. Stop, because all other groups would
-    // refuse the client as well.
+    // kExitUsage is also the exit code for "permission denied", which is what it means here. Stop,
+    // because all other groups would refuse this client as well.
     if (exit == kExitUsage) break;
   }
   print_result(flags, groups, moved_count, exit);

@@ -6,9 +6,9 @@
 
 namespace tally::tools {
 
-// Asks the nodes in `cluster` which groups they host, and hands over leadership in as many groups
-// as necessary. Prints how many groups each node leads afterwards, and returns the exit code of
-// tallyctl. --timeout-ms applies to each group separately.
+// Spreads the leaders of all Raft groups evenly over the nodes in `cluster`, by handing over
+// leadership where necessary. Then prints how many groups each node leads, and returns the exit
+// code of tallyctl. --timeout-ms applies to each group separately.
 int rebalance_command(const ClusterFlags& flags, const Cluster& cluster);
 
 }  // namespace tally::tools

@@ -25,12 +25,13 @@
 namespace tally::tools {
 namespace {
 
-// The only node that is left after most nodes were lost, with the content of its data directory. It
-// becomes the only member of the new group.
+// Works on the data directory of a node that has survived the loss of most other nodes. Rewrites
+// the directory so that this node is the only member of its group.
 class Survivor final : private StorageClient {
  public:
   Survivor() = default;
-  // Stops the worker threads of the disk first, because they access memory of the log.
+  // Stops the disk's worker threads before the log is destroyed, because they access the log's
+  // memory.
   ~Survivor() override {
     if (disk_ == nullptr) return;
     disk_->set_client(nullptr);
@@ -70,7 +71,8 @@ class Survivor final : private StorageClient {
   HardState hard_state_;
   EntryMark last_;
   Members members_;
-  // The result of the write to the log. Empty while the write is not complete.
+  // True if the write to the log has succeeded, and false if it has failed. Empty until the write
+  // is complete.
   std::optional<bool> durable_;
   std::string error_;
 };
@@ -113,9 +115,9 @@ std::string Survivor::open(const std::string& directory) {
   return read_members(recovered);
 }
 
-// Loads a snapshot into a new state machine of the same kind as `machine`. If the snapshot contains
-// the members of the group, stores them in `members`. Returns an empty string on success, and
-// otherwise an error message.
+// Reads the group's members from a snapshot into `members`. Leaves `members` unchanged if the
+// snapshot lists none. To read the snapshot, loads its `pieces` into a temporary state machine of
+// the same kind as `machine`. Returns an empty string on success, and otherwise an error message.
 std::string load_members(const std::vector<std::string>& pieces, const StateMachine& machine,
                          Members& members) {
   SnapshotLoader loader(machine);
@@ -185,9 +187,9 @@ std::string Survivor::remove_others() {
   return error_;
 }
 
-// Returns an error message if the running voters, together with this node, still form a majority.
-// The unsafe recovery is then not needed, because the group can continue without losing data.
-// Otherwise, returns an empty string.
+// Checks that the unsafe recovery is really needed. It is not needed if the running voters and this
+// node still form a majority, because the group can then continue without losing data. Returns an
+// error message in that case, and otherwise an empty string.
 //
 // The addresses of the other voters come from this node's log and from `flags`.
 std::string find_majority(const Survivor& survivor, ClusterFlags flags) {

@@ -74,7 +74,7 @@ bool wait_until(Time time) {
 
 // ---- Texts ----
 
-// One line of the screen. `colour` is a parameter of the escape sequence, such as "31" for red.
+// One line of the screen. `colour` is an ANSI colour code for the terminal, such as "31" for red.
 struct Line {
   std::string text = {};
   std::string_view colour = {};
@@ -123,7 +123,7 @@ std::string latency_text(uint64_t us) {
 // Draws a bar chart, with the newest value on the right and the largest value as a label on the
 // left. Returns its rows, from top to bottom.
 std::vector<std::string> chart(const std::deque<uint64_t>& values, size_t width, size_t height) {
-  // Each of these characters shows a bar that is one eighth of a line higher than the one before.
+  // kBars[n] is a character that is filled to n eighths of its height.
   constexpr std::array<std::string_view, 9> kBars{" ", "▁", "▂", "▃", "▄", "▅", "▆", "▇", "█"};
   constexpr size_t kLabelWidth = 11;  // for up to 99,999,999, and a space
   width -= std::min(width, kLabelWidth);
@@ -162,7 +162,8 @@ class Watch {
   std::vector<Line> screen(const TerminalSize& size) const;
   // Returns a description of the cluster in a single line.
   std::string summary() const;
-  // Returns the events that were found by the last call of add().
+  // Returns one text for each change in the cluster that the last call of add() has found, such as
+  // "no node leads".
   const std::vector<std::string>& news() const { return news_; }
 
  private:
@@ -255,8 +256,9 @@ void Watch::compare(const NodeAnswer& answer, const NodeAnswer& before) {
 }
 
 void Watch::count(const net::Status& status, const net::Status& before, Buckets& increments) const {
-  // A node's latency histogram covers the whole time since the node started, so subtract the
-  // previous histogram. After a restart, subtract nothing, because the counts began at 0 again.
+  // A node's latency histogram counts all commands since the node started. To get only the new
+  // ones, subtract the previous histogram. After a restart, subtract nothing, because the counts
+  // began at 0 again.
   const bool restarted = status.uptime_ms() < before.uptime_ms();
   for (int i = 0; i < status.command_latencies_size(); ++i) {
     if (static_cast<size_t>(i) >= increments.size()) return;
@@ -456,7 +458,8 @@ int watch_command(const ClusterFlags& flags, Cluster cluster) {
     }
     do {
       if (on_screen) draw(watch);
-      // If printing fails, the program that reads the output has ended, for example `head`.
+      // Stop if printing fails. This happens when the output is piped into a program such as
+      // `head`, and that program has ended.
       if (std::fflush(stdout) != 0) return kExitDone;
     } while (!wait_until(next));
   }

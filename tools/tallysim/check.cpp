@@ -44,8 +44,8 @@ class Progress {
   Progress& operator=(const Progress&) = delete;
   ~Progress() { wipe(); }
 
-  // Sets the size of the input in bytes, from which the progress is calculated. 0 if it is not
-  // known.
+  // Sets the size of the input in bytes, which is used to estimate the remaining time. Pass 0 if
+  // the size is not known.
   void expect(uint64_t input_bytes) { input_bytes_ = input_bytes; }
 
   void update(uint64_t line_count, uint64_t read_bytes) {
@@ -177,7 +177,8 @@ class HistoryInput {
   bool parse_block(bool at_end, History& history) {
     const std::string_view rest = std::string_view(text_).substr(parsed_bytes_);
     const size_t last = at_end ? std::string_view::npos : rest.rfind('\n');
-    // If there is no line break yet, the block is empty, because npos + 1 is 0.
+    // If rfind() has found no line break, `last` is npos. Then last + 1 wraps round to 0, so
+    // `block` is empty.
     const std::string_view block = at_end ? rest : rest.substr(0, last + 1);
     std::string unused;
     if (!sim::parse_history(block, name_, block_, unused)) return false;
@@ -458,7 +459,8 @@ int read_and_judge(const CheckFlags& flags) {
         for_each_on_threads(flags.job_count, count, task);
       });
   if (history.empty()) {
-    // If the file is empty, the history was probably lost. So do not report that it is correct.
+    // An empty history would pass every check, but it probably means that the recording has failed.
+    // So report "unknown" instead of success.
     result.verdict = Verdict::kUnknown;
     result.reason = "the history contains no operations, so there is nothing to judge";
   }

@@ -22,8 +22,8 @@ using sim::RunResult;
 using sim::SeedReport;
 using WallClock = std::chrono::steady_clock;
 
-// The simulated run that this process is executing, and the pipe to the parent process. If a CHECK
-// (an assertion) fails, its handler needs both to send a report.
+// The pipe to the parent process, and the simulated run that this process is executing. They are
+// global so that the handler of a failed CHECK can report the run to the parent.
 int report_pipe = -1;
 sim::World* current_world = nullptr;
 const sim::Scenario* current_scenario = nullptr;

@@ -44,14 +44,14 @@ struct ChildOutput {
   bool in_time = true;  // false: the process took too long, and was killed
   int status = 0;       // the exit status from waitpid()
 };
-// Calls `work` in a child process, and waits until this process has ended. `work` sends its result
-// with write_to_parent(). If it takes more than `wall_ns_max` nanoseconds of real time, kills the
-// child process.
+// Calls `work` in a child process, and waits until the child has ended. `work` sends its result
+// with write_to_parent(). The child is killed if it runs for more than `wall_ns_max` nanoseconds of
+// real time.
 ChildOutput output_of_child(const std::function<void(int pipe_fd)>& work, uint64_t wall_ns_max);
 
 // Executes the run `spec` in a child process, and returns its report. Unlike run_reported(), does
-// not check the expectations of a scenario. If the run takes more than `wall_ns_max` nanoseconds of
-// real time, kills the child process, and reports the run as a crash.
+// not compare the result with the one that a scenario file expects. If the run takes more than
+// `wall_ns_max` nanoseconds of real time, kills the child process, and reports the run as a crash.
 sim::SeedReport run_in_child(const sim::RunSpec& spec, uint64_t wall_ns_max);
 
 }  // namespace tally::tools

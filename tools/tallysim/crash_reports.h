@@ -1,8 +1,9 @@
-// When the simulator tests a system other than Tally, that system's code runs inside the
-// simulator's process. If this code crashed, it would end the simulator, too, which could then
-// neither explain nor draw the run.
+// CrashReports catches crashes of the code under test, and reports them as failures of the
+// simulated run.
 //
-// CrashReports catches such crashes, and reports them as failures of the run.
+// It is needed for systems other than Tally. Their code runs inside the simulator's process, so a
+// crash would otherwise end the simulator before it could write an explanation or a diagram of the
+// run.
 #pragma once
 
 namespace tally::tools {

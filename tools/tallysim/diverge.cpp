@@ -26,8 +26,8 @@ struct Step {
   std::string text;
 };
 
-// The parsed output of `tallysim run --trail`, with one Step for each line. If the program has
-// failed, `error` says why.
+// The parsed output of `tallysim run --trail`, which prints hashes of the run's history as the run
+// proceeds. Each line becomes one Step. If that command has failed, `error` says why.
 struct Trail {
   std::string error;
   std::vector<Step> steps;
@@ -81,8 +81,9 @@ std::string output_of(const std::vector<std::string>& arguments, std::string& ou
                      WIFEXITED(status) ? fmt::format("exit code {}", code) : "a signal");
 }
 
-// Lets `program` simulate the run, and returns the hashes that it prints along the way. It prints a
-// hash after every event from `first` to `last`, and only now and then outside this range.
+// Lets `program` simulate the run, and returns the hashes that it prints. Each hash covers
+// everything that has happened in the run so far. The program prints one after every event from
+// `first` to `last`, and only occasionally outside this range.
 Trail trail_of(const std::string& program, const DivergeOptions& options, uint64_t first,
                uint64_t last) {
   std::vector<std::string> arguments = {std::filesystem::absolute(program).string(), "run"};
@@ -171,7 +172,7 @@ int compare_programs(const DivergeOptions& options) {
   return kExitViolation;
 }
 
-// Compares the scenarios in two capsule files. Returns an empty string if they are equal, and
+// Compares the scenarios of two saved runs. Returns an empty string if they are equal, and
 // otherwise an error message that shows the first line in which they differ.
 std::string first_other_input(const sim::Capsule& a, const sim::Capsule& b) {
   const auto lines_of = [](const sim::Capsule& capsule) {

@@ -18,7 +18,7 @@ struct DivergeOptions {
   std::string a;  // the path of a tallysim program or of a capsule
   std::string b;
   // The arguments of `tallysim run` that select the run, such as --seed=4. Not used if `a` and `b`
-  // are capsule files, because each capsule already describes a run.
+  // are files with saved runs instead of programs.
   std::vector<std::string> run_arguments;
 };
 

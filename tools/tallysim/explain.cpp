@@ -68,8 +68,8 @@ int explain_command(const RunOptions& options, bool all) {
       return exit_code(result.verdict);
     }
     fmt::print("{}", explain_text(spec, result, world.story(), all ? 0 : kLineCountMax));
-    // Suggest `tallysim shrink`, which simplifies a run, if the run comes from a seed or a capsule.
-    // A run from a scenario file is usually simple already.
+    // A run that comes from a seed or from a saved failure is usually long, so suggest simplifying
+    // it with `tallysim shrink`. A run from a scenario file is usually simple already.
     if (options.seed_given || loaded.capsule) {
       fmt::print(
           "\nA far shorter story: {0} shrink {1}{2} --out story.txtpb, then {0} explain "
@@ -109,8 +109,8 @@ int sweep_report_command(const std::string& source, const std::string& out) {
   std::error_code error;
   std::vector<fs::path> files;
   if (fs::is_directory(source, error)) {
-    // If a sweep was divided into parts, each part has written a file of its own. So collect all of
-    // these files.
+    // `tallysim sweep` can divide its seeds into parts, and each part writes its own result file.
+    // So collect all of these files.
     for (const auto& entry : fs::directory_iterator(source, error)) {
       const std::string name = entry.path().filename().string();
       if (name.starts_with("sweep") && name.ends_with(".json")) files.push_back(entry.path());

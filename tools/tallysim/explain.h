@@ -1,5 +1,6 @@
-// `tallysim explain` says in words which events led to a violation. `tallysim report` draws a whole
-// run or a whole sweep as a web page, or exports a run in a format that other programs can read.
+// `tallysim explain` says in words which events made a simulated run fail. `tallysim report`
+// creates a web page about one run, or about the runs of many seeds. It can also export a run in a
+// format that other programs can read.
 #pragma once
 
 #include <string>
@@ -8,12 +9,12 @@
 
 namespace tally::tools {
 
-// Repeats a run, and prints the events that led to its violation. `options` selects the run by a
-// seed, a scenario, or the capsule file of a failed run. A long explanation is shortened unless
-// `all` is true.
+// Repeats a failing run, and prints the events that led to the failure. `options` selects the run
+// by a seed, a scenario, or the file in which the run was saved. A long explanation is shortened
+// unless `all` is true.
 //
-// Returns 1 if there was a violation, even if the scenario expects it. Otherwise, returns the same
-// exit code as `tallysim run`.
+// Returns 1 if the simulator has found a violation, even if the scenario expects one. Otherwise,
+// returns the same exit code as `tallysim run`.
 int explain_command(const RunOptions& options, bool all);
 
 // Repeats a run, and writes what has happened into the file `out`. `format` is "html" for a web

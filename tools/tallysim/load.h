@@ -24,25 +24,25 @@ int usage_error(const std::string& message);
 // Parses a seed in decimal notation. Returns false if `text` is not a number from 0 to kSeedMax.
 bool parse_seed(std::string_view text, uint64_t& seed);
 
-// A run as it was loaded from a file: either from a scenario file, or from a capsule file, in which
-// the simulator has saved a failed run.
+// A run that was loaded from a file. The file contains either a scenario, or a failed run that the
+// simulator has saved (a sim::Capsule).
 struct Loaded {
   sim::Scenario scenario;
   sim::TextPlaces places;               // the position in the file of each part of the scenario
   std::optional<sim::Capsule> capsule;  // set only if the file is a capsule
 };
 
-// Loads a scenario or a saved run. `name_or_file` is one of:
-// - the path of a scenario file or a capsule file,
+// Loads a scenario or a saved failing run. `name_or_file` is one of:
+// - the path of a file that holds a scenario or a saved run,
 // - the name of a scenario in the directory scenarios/,
 // - empty, for the default scenario, in which all parameters and faults are random.
 //
 // Returns an empty string on success, and otherwise an error message.
 std::string load(const std::string& name_or_file, Loaded& loaded);
 
-// Creates the description of a run from the loaded scenario, the seed, and the --set options in
-// `assignments`. Returns an empty string on success. Otherwise, returns an error message with the
-// position in the file.
+// Creates the description of a run from the loaded scenario, the seed, and the command line's --set
+// options in `assignments`. Returns an empty string on success. Otherwise, returns an error message
+// with the position in the scenario file.
 std::string spec_of(const Loaded& loaded, uint64_t seed,
                     const std::vector<std::string>& assignments, sim::RunSpec& spec);
 

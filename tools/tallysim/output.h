@@ -20,14 +20,14 @@ inline constexpr int kExitUndecided = 4;
 
 int exit_code(sim::RunResult::Verdict verdict);
 
-// The name of this program in its messages, and in the commands that they suggest. This is
-// "tallysim", or another name if the program simulates a state machine of its own (see
+// The name by which this program calls itself in messages and in suggested commands. This is
+// "tallysim", except in programs that users build to simulate their own state machines (see
 // tools/simulate.h).
 std::string& program_name();
 
 // Quotes `text` for use as a single word in a shell command, if quoting is necessary.
 std::string shell_word(const std::string& text);
-// Returns the fingerprint of a violation: the name of the oracle that found it, and the name of the
+// Returns the fingerprint of a violation: the name of the check that found it, and the name of the
 // rule that was broken. Violations with the same fingerprint are assumed to have the same cause.
 std::string fingerprint(const sim::Violation& violation);
 

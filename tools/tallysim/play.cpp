@@ -46,11 +46,11 @@ using WallClock = std::chrono::steady_clock;
 
 // The debugger stops a run that takes longer than this.
 constexpr uint64_t kRunWallNsMax = 60'000'000'000;
-// The debugger keeps at most this many runs, and each change by the user adds one. At the limit,
-// the user must restart the debugger.
+// The debugger keeps at most this many runs. Whenever the user edits a run, for example by crashing
+// a node, the result is kept as a new run. At the limit, the user must restart the debugger.
 constexpr size_t kRunCountMax = 1000;
-// odds() estimates how likely a failure is, by repeating a run with different random numbers. It
-// spends this much time on each request from the web page.
+// How long odds() works on one request from the web page. In this time, it repeats a run with
+// different random numbers, to estimate how likely a failure is.
 constexpr auto kOddsTime = std::chrono::milliseconds(400);
 
 std::string json_of(const google::protobuf::Message& message) {
@@ -99,8 +99,8 @@ class Debugger {
   struct Run {
     sim::RunSpec spec;
     std::string title;
-    // The number of the run that the user has changed to create this one. Empty if there is no such
-    // run.
+    // In the debugger, the user can create a new run by editing an existing one. This is the number
+    // of that original run, or empty if this run was not created in this way.
     std::optional<size_t> before;
   };
 
@@ -148,17 +148,17 @@ class Debugger {
     return {.body = output.bytes};
   }
 
-  // Returns the data for sim/page/play.js:
-  //
-  //   run, before   the number of this run, and of the run from which the user has made it, or null
-  //   tour          true if the guided tour begins on this page
-  //   scenario      the run as a message of type Scenario, without its faults
-  //   faults        [is it on, its description, the fault as a message of type Fault]: the faults
-  //                 of this run, and those that the user has switched off
+  // Returns the data for sim/page/play.js, as a JSON object with these fields:
+  // - run: the number of this run.
+  // - before: the number of the run that the user has edited to get this one, or null.
+  // - tour: true if the guided tour begins on this page.
+  // - scenario: the run as a Scenario message, without its faults.
+  // - faults: the run's faults, and those that the user has switched off. Each is an array: [is
+  //   switched on, description, Fault message].
   std::string controls_json(size_t number) const {
     // Collect the faults that the page shows, as a map from id to (is switched on, fault). The
-    // faults of this run are switched on. Faults that only its earlier versions had are shown as
-    // switched off.
+    // faults of this run are switched on. The user has made this run by editing earlier runs, and
+    // faults that only those runs had are shown as switched off.
     std::map<int64_t, std::pair<bool, const sim::Fault*>> faults;
     for (std::optional<size_t> run = number; run; run = runs_[*run].before) {
       for (const sim::Fault& fault : runs_[*run].spec.plan) {
@@ -181,8 +181,8 @@ class Debugger {
                        json_of(scenario), rows);
   }
 
-  // Adds a new run, which `body` describes in JSON. `before` is the number of the run that the user
-  // has changed to create it, if any.
+  // Adds a new run, which `body` describes in JSON. If the user has created it by editing an
+  // earlier run, `before` is the number of that run.
   WebAnswer add(std::optional<size_t> before, const std::string& body) {
     if (runs_.size() == kRunCountMax) {
       return refused(
@@ -227,8 +227,8 @@ class Debugger {
     uint64_t failed_count = 0;
     do {
       ++count;
-      // From `at_us` on, the run continues with a new seed. It always differs from the original
-      // seed, because `count` is at least 1.
+      // From `at_us` on, the run continues with a new seed. Adding `count`, which is at least 1,
+      // makes sure that this is never the original seed.
       spec.redraw = {sim::VirtualTime(std::chrono::microseconds(at_us)), spec.seed + first + count};
       const sim::SeedReport report = run_in_child(spec, kRunWallNsMax);
       if (report.verdict() == "violation" && sim::fingerprint(report) == failure) ++failed_count;
@@ -264,8 +264,8 @@ int play_command(const RunOptions& options, uint16_t port) {
   }
   if (!error.empty()) return usage_error(error);
   // Offer the guided tour for beginners only if the user has not chosen a scenario or a seed. The
-  // run must also simulate Tally's own nodes with counters, because this is what the tour
-  // describes.
+  // tour describes Tally's counters, so do not offer it if the run simulates another system or
+  // another state machine.
   const bool has_tour = options.scenario.empty() && !options.seed_given && !sim::has_own_system() &&
                         sim::has_counters(spec.params);
   Debugger debugger(spec, name_of(options, loaded.scenario),

@@ -24,8 +24,8 @@ using sim::RunResult;
 using sim::RunSpec;
 using WallClock = std::chrono::steady_clock;
 
-// The current run, and the function that prints its result. If a CHECK (an assertion) fails, its
-// handler needs both.
+// The current run, and the function that prints its result. They are global so that the handler of
+// a failed CHECK can still print the result before the program exits.
 sim::World* current_world = nullptr;
 const Finish* current_finish = nullptr;
 
@@ -85,9 +85,9 @@ bool write_plan(const std::string& path, const RunSpec& spec, const sim::Scenari
   return write_text_file(path, sim::scenario_text(scenario));
 }
 
-// Loads the scenario that the options select, creates the description of the run, and prints the
-// seed and the parameters of the run. Returns kExitOk on success, and otherwise the exit code for
-// the error.
+// Prepares a run: loads the scenario that `options` select into `loaded`, and fills in `spec` from
+// it. Prints the seed and the parameters of the run. Returns kExitOk on success, and otherwise the
+// exit code for the error.
 int prepare(const RunOptions& options, Loaded& loaded, RunSpec& spec) {
   std::string error = load(options.scenario, loaded);
   if (!error.empty()) return usage_error(error);
@@ -225,7 +225,8 @@ std::string parting_text(const sim::Parting& parting, const sim::Capsule& capsul
   if (event > 1) text = fmt::format("  event {}, in both: {}\n", event - 1, events.of(event - 1));
   std::string today = events.of(event);
   if (event > result.event_count) today = "none: the run has ended";
-  // If a CHECK has failed during the event, the simulator had no chance to describe the event.
+  // An event has no description if a failed CHECK ended the run before the simulator could write
+  // one.
   if (today.empty()) today = "the one in which a CHECK fails";
   text += fmt::format("  event {}, today:   {}\n", event, today);
   if (event > recorded) return text + "  the recorded run had ended before it\n";

@@ -23,8 +23,8 @@ struct RunOptions {
   std::string history;       // if not empty, write the history of client operations to this file
   std::string emit_plan;     // if not empty, write a scenario with all random choices to this file
   // If true, the run regularly prints a hash of everything that has happened so far. Comparing
-  // these hashes shows where two runs begin to differ. From event trail_first to event trail_last,
-  // it prints a hash after every event.
+  // these hashes shows where two runs begin to differ. For a closer look, a hash is printed after
+  // every event whose number is in the range [trail_first, trail_last].
   bool trail = false;
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
@@ -47,8 +47,9 @@ int run_here(const sim::RunSpec& spec, const Finish& finish);
 
 int run_command(const RunOptions& options);
 
-// Repeats a run. `what` is a seed, a scenario, or the capsule file of a failed run. For a seed or a
-// scenario, the exit code is that of `tallysim run`. For a capsule, it is (see sim::ReplayOutcome):
+// Repeats a run. `what` is a seed, a scenario, or a file with a saved failing run. For a seed or a
+// scenario, returns the same exit code as `tallysim run`. For a saved run, returns one of these
+// (see sim::ReplayOutcome):
 // - 0: The run no longer fails.
 // - 1: The run fails in the same way as before.
 // - 4: The run differs so much from the original that it does not show whether the bug still

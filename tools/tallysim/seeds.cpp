@@ -16,8 +16,8 @@
 namespace tally::tools {
 namespace {
 
-// Only the first 7 digits of a commit ID are used, because git prints at least that many. A short
-// and a long ID of the same commit therefore select the same seeds.
+// Seeds can be computed from a git commit ID. Only its first 7 digits are used, because git prints
+// at least that many. A short and a long ID of the same commit therefore give the same seeds.
 constexpr size_t kIdDigits = 7;
 constexpr uint64_t kCountMax = uint64_t{1} << 40;
 
@@ -49,7 +49,8 @@ std::string seeds_of_commit(std::string_view text, size_t plus, SeedRange& range
         "--seeds {}: give ID+COUNT with a commit's 7 to 40 hexadecimal digits, or `commit`", text);
   }
   // Compute the first seed from a hash of the commit ID, so that different commits almost never
-  // share seeds. The shifts keep it below 2^52, so that even the largest range ends below kSeedMax.
+  // share seeds. The first seed is 40 bits of the hash followed by 12 zero bits. It is thus below
+  // 2^52, and even the largest range ends below kSeedMax.
   range.first = (XXH3_64bits(id.data(), kIdDigits) >> 24) << 12;
   range.last = range.first + count - 1;
   return {};
@@ -88,12 +89,12 @@ std::string read_slurm(SlurmTask& task, bool& is_set) {
   return {};
 }
 
-// Determines which part of a sweep this task of a Slurm job array must run: part `index` of
-// `count`.
+// A Slurm job array divides the seeds among its tasks. Determines which part this task must run:
+// part `index` of `count`.
 //
-// `count` is the size of the array, unless the user has given it. The user needs this to submit a
-// single task again, because Slurm then reports an array of size 1. If the user has given `count`,
-// task N simply runs part N.
+// Normally, `count` is the size of the array. If the user has given `count` instead, task N simply
+// runs part N. This lets the user resubmit a single task, for which Slurm reports an array of size
+// 1.
 std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& count) {
   if (count > 0) {
     index = task.id;
@@ -119,9 +120,9 @@ std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& cou
   return {};
 }
 
-// Determines from the environment variables of the job system which part of the sweep this job has
-// to run, and how many parts there are. Returns an empty string on success, and otherwise an error
-// message.
+// Finds out which part of the seeds this job must run (`index`), and how many parts there are
+// (`count`). Reads the environment variables that Slurm or Kubernetes has set for the job. Returns
+// an empty string on success, and otherwise an error message.
 std::string shard_of_job(uint64_t& index, uint64_t& count) {
   bool is_set = false;
   SlurmTask task;

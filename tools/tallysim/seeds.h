@@ -1,6 +1,6 @@
-// Determines which seeds a sweep simulates. The user can give a range of seeds, or ask for a number
-// of seeds that are derived from the id of a git commit. If several jobs share a sweep, this code
-// also selects the seeds of the current job.
+// Determines which seeds `tallysim sweep` simulates. The user can give a range of seeds, or ask for
+// seeds that are derived from the id of a git commit. If the seeds are divided among several jobs,
+// such as CI jobs, this code also selects the share of the current job.
 #pragma once
 
 #include <cstdint>
@@ -13,10 +13,11 @@ struct SeedRange {
   uint64_t last = 0;  // the range includes this seed
 };
 
-// Parses the seeds of a sweep. `text` has one of two forms:
+// Parses the range of seeds to simulate. `text` has one of two forms:
 // - "A..B": the seeds from A to B.
-// - "ID+COUNT": COUNT seeds that are computed from a git commit. ID is 7 to 40 hexadecimal digits,
-//   or the word `commit` for the commit from which this program was built.
+// - "ID+COUNT": COUNT seeds that are computed from the hash of a git commit. ID is 7 to 40
+//   hexadecimal digits of this hash, or the word `commit` for the commit from which this program
+//   was built.
 //
 // Returns an empty string on success, and otherwise an error message.
 std::string parse_seeds(const std::string& text, SeedRange& range);

@@ -27,8 +27,8 @@ using WallClock = std::chrono::steady_clock;
 // that reaches this timeout is in an endless loop.
 constexpr uint64_t kRunWallNsMax = 20'000'000'000;
 
-// Shows in a single line on the terminal how far a failing run has been simplified. If stderr is
-// not a terminal, nothing is shown.
+// Shows one line of progress on the terminal while a failing run is being simplified, for example
+// how many faults are left. If stderr is not a terminal, nothing is shown.
 class Progress {
  public:
   void show(std::string_view step, const RunSpec& best, uint64_t run_count) {
@@ -51,7 +51,8 @@ class Progress {
   bool shown_ = false;
 };
 
-// The size of a run. It is printed for the original run and for the shrunken run.
+// How many faults, nodes, operations and so on a run has. These numbers are printed before and
+// after shrinking, to show how much simpler the run has become.
 struct Size {
   uint64_t faults = 0;
   int64_t nodes = 0;

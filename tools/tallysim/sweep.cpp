@@ -40,7 +40,8 @@ using WallClock = std::chrono::steady_clock;
 constexpr unsigned kJobsMax = 256;
 constexpr uint64_t kNoSeed = ~uint64_t{0};
 
-// Data in shared memory, which all processes of the sweep can access.
+// Data in shared memory, through which the main process and its worker processes keep track of the
+// seeds to simulate.
 struct Shared {
   // The next seed to simulate. Each worker process increments this number to get its next seed.
   std::atomic<uint64_t> next_seed;
@@ -67,8 +68,9 @@ void on_interrupt(int) { interrupted = 1; }
     shared.running[worker].store(seed);
     sim::RunSpec spec;
     const std::string error = sim::make_run_spec(options.scenario, seed, options.assignments, spec);
-    // The user's options may conflict with the random parameters of this seed. This cannot be ruled
-    // out in advance, because only the first seed is checked before the sweep starts.
+    // Each seed chooses other random parameters for its run, and these may conflict with the user's
+    // options. Only the first seed was checked for this in advance, so any later seed can still
+    // cause an error here.
     if (!error.empty()) {
       SeedReport report;
       report.set_seed(static_cast<int64_t>(seed));
@@ -78,8 +80,8 @@ void on_interrupt(int) { interrupted = 1; }
       shared.running[worker].store(kNoSeed);
       continue;
     }
-    // This timer ends the process if a node is stuck in an endless loop. The sweep then reports the
-    // seed. The limit is 50 times the CPU time of the longest normal run.
+    // This timer ends the worker process if a node is stuck in an endless loop. The parent process
+    // then reports the seed. The limit is 50 times the CPU time of the longest normal run.
     const itimerval limit{{}, {5 + spec.params.event_count_max() / 20'000, 0}};
     setitimer(ITIMER_VIRTUAL, &limit, nullptr);
     write_report(pipe_fd, run_reported(options.scenario, spec));
@@ -262,9 +264,8 @@ class Sweep {
     return run_command_line(seed, options_.scenario_name, options_.assignments);
   }
 
-  // Outputs one line of JSON. The line is printed if the user has given --json. If there is an
-  // output directory, the line is also kept for the file sweep.json, which `tallysim report
-  // --sweep` reads.
+  // Prints `line`, a line of JSON, if the user has given --json. If there is an output directory,
+  // also keeps the line for the file sweep.json, which `tallysim report --sweep` reads.
   void tell_programs(const std::string& line) {
     if (options_.json) fmt::print("{}", line);
     if (!options_.out_directory.empty()) record_ += line;
@@ -331,13 +332,14 @@ class Sweep {
     progress_shown_ = false;
   }
 
-  // Returns how often each kind of event has occurred in the sweep. A count of 0 shows the user
-  // what was never tested. The events include reports of the nodes, injected faults and membership
-  // changes.
+  // Returns how often each kind of event has occurred in all runs together. A count of 0 shows the
+  // user what was never tested. The events include injected faults, membership changes, and steps
+  // that nodes report, such as becoming a candidate.
   std::map<std::string, uint64_t> seen() const {
     std::map<std::string, uint64_t> all;
     for (size_t i = 0; i < kNoteCount; ++i) {
-      // Skip events that occur only if there is a bug. They must not be listed as untested.
+      // Skip events that occur only if there is a bug. Otherwise, their count of 0 would be
+      // reported as a gap in the testing.
       if (is_impossible(static_cast<NoteKind>(i))) continue;
       const auto count = notes_.find(static_cast<int>(i));
       all[std::string(kNoteNames[i])] = count == notes_.end() ? 0 : count->second;
@@ -345,8 +347,8 @@ class Sweep {
     for (int kind = sim::FaultKind_MIN; kind <= sim::FaultKind_MAX; ++kind) {
       const auto found = faults_.find(kind);
       const uint64_t count = found == faults_.end() ? 0 : found->second;
-      // Faults after kLastDrawnKind are never chosen at random, but occur only if a scenario asks
-      // for them. So do not list them as untested.
+      // The kinds of faults with a higher number than kLastDrawnKind are never chosen at random.
+      // They occur only if a scenario asks for them, so do not list them as untested.
       if (count == 0 && kind > sim::kLastDrawnKind) continue;
       all["fault_" + sim::fault_name(static_cast<sim::FaultKind>(kind))] = count;
     }
@@ -369,9 +371,8 @@ class Sweep {
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
     if (system == nullptr) return;
     std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // If the nodes report their status, the simulator can detect the events in kGeneralNotes. So
-    // list these events even if their count is 0. Any "committed" event shows that the nodes do
-    // report their status.
+    // A "committed" event proves that the nodes report their status to the simulator. The simulator
+    // can then detect all events in kGeneralNotes, so list these even if their count is 0.
     if (counts.contains("committed")) {
       for (const NoteKind note : sim::kGeneralNotes) {
         counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);
@@ -402,9 +403,9 @@ class Sweep {
     }
     std::sort(events_.begin(), events_.end());
     const uint64_t median = events_.empty() ? 0 : events_[events_.size() / 2];
-    // The summary says which seeds this sweep has covered. If the sweep is divided among several
-    // jobs, tools/dev/merge_sweeps.py uses this to detect missing parts and parts that were run
-    // twice.
+    // Write the seeds that were simulated into the JSON summary. If a range of seeds is divided
+    // among several jobs, tools/dev/merge_sweeps.py reads their summaries to detect missing parts
+    // and parts that were run twice.
     const std::string flags = run_flags(options_.scenario_name, options_.assignments);
     const std::string shard =
         options_.shard.empty() ? "null"

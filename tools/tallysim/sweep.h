@@ -16,16 +16,17 @@ namespace tally::tools {
 struct SweepOptions {
   uint64_t first_seed = 0;
   uint64_t last_seed = 0;  // the sweep includes this seed
-  // The first and last seed of the whole sweep, for the summary. They differ from first_seed and
-  // last_seed only if this job runs just one part of a larger sweep.
+  // A large range of seeds can be divided into parts that are simulated separately. These are the
+  // first and last seed of the whole range, which the summary shows. first_seed and last_seed
+  // describe only the part to simulate now.
   uint64_t whole_first_seed = 0;
   uint64_t whole_last_seed = 0;
   std::string shard;  // the part of a divided sweep, such as "3/8"; empty if not divided
   unsigned jobs = 1;
   uint64_t wall_ns_max = 0;  // stop after this much real time; 0 means no limit
-  // The directory for the sweep's output files. The sweep saves each failed run there, so that it
-  // can be repeated. It also writes its JSON output there, even if `json` is false. If this is
-  // empty, no files are written.
+  // The directory for the output files. If it is empty, no files are written. Each failed run is
+  // saved there, so that it can be repeated. The results are written to sweep.json in the same
+  // directory. The option `json` affects only what is printed, not this file.
   std::string out_directory;
   bool json = false;
   bool stop_at_first = false;  // stop at the first violation

@@ -1,5 +1,5 @@
-// TracePrinter prints the trace of a simulated run, which says what has happened. It prints only
-// the lines that the user has selected. On a terminal, it uses colours.
+// TracePrinter prints the trace of a simulated run: lines of text that describe the run's events.
+// It prints only the lines that the user has selected. On a terminal, it uses colours.
 #pragma once
 
 #include <regex.h>

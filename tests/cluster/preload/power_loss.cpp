@@ -54,11 +54,12 @@ Function* next(const char* name) {
   return reinterpret_cast<Function*>(dlsym(RTLD_NEXT, name));
 }
 
-// Records a change, together with the old content of the file, so that the change can be undone.
+// Records a change to a file, together with the file's old content, so that a simulated power loss
+// can undo the change.
 void note(const std::string& line, const std::string& bytes);
 
-// Returns true if changes must be recorded. The first call opens the file that TALLY_POWER_LOSS_LOG
-// names.
+// Returns true if changes to files must be recorded. The environment variable TALLY_POWER_LOSS_LOG
+// turns this on, and names the file for the records. The first call opens that file.
 bool is_on() {
   if (log_fd >= 0) return true;
   const char* path = std::getenv("TALLY_POWER_LOSS_LOG");
@@ -71,7 +72,8 @@ bool is_on() {
 
 bool lies() { return std::getenv("TALLY_POWER_LOSS_LIES") != nullptr; }
 
-// Records a change, together with the old content of the file.
+// Records a file operation, so that a simulated power loss can undo it. `line` describes the
+// operation, and `bytes` holds any old content that it destroys.
 // REQUIRES: `mutex` is locked.
 void note(const std::string& line, const std::string& bytes) {
   const std::string all = line + "\n" + bytes;
