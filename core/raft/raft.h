@@ -253,7 +253,7 @@ struct Output {
 
   // A read that the caller may answer, because this node has confirmed that it was still the leader
   // after the read arrived. The node has either heard from a quorum, or holds a lease: a period in
-  // which no other leader can be elected.
+  // which no other leader can commit anything.
   struct ReadReady {
     uint64_t context;
     // The read may be answered as soon as the state machine has applied the log up to this index.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares the speed of this version of Tally with that of an older commit.
 
-    ./dev bench against COMMIT [--rounds 40] [--seconds 1]
+    ./dev bench against COMMIT [--rounds 300] [--seconds 0.2]
 
 A single measurement says little, because the same program can be 20 % faster a minute later. So
 both versions run side by side, and each load is put on them in turn, in many short rounds. Each
@@ -32,7 +32,10 @@ REDIS_LEVELS = {
     "Redis protocol, 64 connections x 1: increments per second": (64, 1),
     "Redis protocol, 16 connections x 16: increments per second": (16, 16),
 }
-SEEDS_PER_ROUND = 40
+SEEDS_PER_ROUND = 12
+# Both clusters are replaced with new ones after this many rounds. Otherwise, a cluster that is a
+# little faster by chance would keep its advantage in all rounds.
+ROUNDS_PER_CLUSTER = 25
 # If the confidence interval is wider than this, the comparison needs more rounds.
 INTERVAL_WIDTH_MAX = 0.05
 
@@ -65,7 +68,24 @@ def simulate(binaries, first_seed):
     return summary["events"] / summary["cpu_ns"] * 1e9
 
 
-def run_round(number, binaries, clusters, redis_loads, seconds):
+class NativeLoad:
+    """Sends increments in Tally's own protocol. `tallyctl bench` can only run for whole seconds. So
+    this class asks for a number of increments instead, which it computes from the previous speed.
+    """
+
+    def __init__(self):
+        self.rates = {OLD: 100_000, NEW: 100_000}
+
+    def run_for(self, version, cluster, seconds):
+        count = max(1000, round(self.rates[version] * seconds))
+        done = loads.tallyctl_bench(cluster, 4, 64, math.ceil(10 * seconds),
+                                    "--operations", str(count))
+        expect(done["ok"] > 0, f"tallyctl bench did nothing: {done}")
+        self.rates[version] = done["ok_per_second"]
+        return self.rates[version]
+
+
+def run_round(number, binaries, clusters, redis_loads, native_load, seconds):
     """Runs each load on both versions. Returns for each load: the speed of the new version
     divided by the speed of the old one.
     """
@@ -84,8 +104,7 @@ def run_round(number, binaries, clusters, redis_loads, seconds):
             benchmark.prepare(version, clusters[version].redis_port())
         take(load, lambda version, benchmark=benchmark: benchmark.run_for(
             version, clusters[version].redis_port(), seconds).per_second)
-    take(NATIVE, lambda version: loads.native(clusters[version].cluster, 4, 64,
-                                              seconds).per_second)
+    take(NATIVE, lambda version: native_load.run_for(version, clusters[version].cluster, seconds))
     return {load: measured[load, NEW] / measured[load, OLD]
             for load in (SIMULATOR, *redis_loads, NATIVE)}
 
@@ -113,26 +132,29 @@ def main():
     # The directory with the programs of the older version.
     parser.add_argument("old", type=pathlib.Path, help=argparse.SUPPRESS)
     parser.add_argument("new", type=pathlib.Path, help=argparse.SUPPRESS)
-    parser.add_argument("--rounds", type=int, default=40, metavar="N", help="[40]")
-    parser.add_argument("--seconds", type=int, default=1, metavar="N",
-                        help="length of each load in each round [1]")
+    parser.add_argument("--rounds", type=int, default=300, metavar="N", help="[300]")
+    parser.add_argument("--seconds", type=float, default=0.2, metavar="N",
+                        help="length of each load in each round [0.2]")
     arguments = parser.parse_args()
-    if arguments.rounds < 1 or arguments.seconds < 1:
-        parser.error("--rounds and --seconds must be at least 1")
+    if arguments.rounds < 1 or not 0.05 <= arguments.seconds <= 3600:
+        parser.error("--rounds must be at least 1, and --seconds between 0.05 and 3600")
     binaries = {OLD: arguments.old.resolve(), NEW: arguments.new.resolve()}
     redis_loads = {load: loads.RedisBenchmark("incr", *level)
                    for load, level in REDIS_LEVELS.items()}
+    native_load = NativeLoad()
     ratios = {}
     try:
-        with tempfile.TemporaryDirectory(prefix="tally-bench-", dir=binaries[NEW].parent) as home:
-            with Tally(binaries[OLD], home, redis=True) as old, \
+        for first in range(0, arguments.rounds, ROUNDS_PER_CLUSTER):
+            with tempfile.TemporaryDirectory(prefix="tally-bench-",
+                                             dir=binaries[NEW].parent) as home, \
+                    Tally(binaries[OLD], home, redis=True) as old, \
                     Tally(binaries[NEW], home, redis=True) as new:
-                for number in range(arguments.rounds):
+                for number in range(first, min(first + ROUNDS_PER_CLUSTER, arguments.rounds)):
                     if sys.stderr.isatty():
                         print(f"\r\033[Kround {number + 1} of {arguments.rounds}", end="",
                               file=sys.stderr, flush=True)
                     done = run_round(number, binaries, {OLD: old, NEW: new}, redis_loads,
-                                     arguments.seconds)
+                                     native_load, arguments.seconds)
                     for load, ratio in done.items():
                         ratios.setdefault(load, []).append(ratio)
     except (Failure, OSError, subprocess.TimeoutExpired) as failure:
