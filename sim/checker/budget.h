@@ -44,8 +44,8 @@ class Budget {
   }
   uint64_t states_left() const { return states_left_; }
   uint64_t spent_count() const { return spent_count_; }
-  // Reserves part of the budget for a later search. spend() cannot use these `count` units until
-  // put_back() returns them.
+  // Reserves `count` of the remaining search steps for a later search. spend() cannot use these
+  // steps until put_back() returns them.
   // REQUIRES: count <= states_left(), and the caller later puts back the same amount.
   void set_aside(uint64_t count) { states_left_ -= count; }
   void put_back(uint64_t count) { states_left_ += count; }
@@ -53,8 +53,8 @@ class Budget {
   // Makes room for `more` new elements in `vector`, and charges the memory to the budget. Returns
   // false and changes nothing if this would exceed the memory limit.
   //
-  // A vector that has to grow at least doubles its capacity. Its old and its new memory must both
-  // fit within the limit, because both exist while the elements are copied.
+  // If the vector is too small, its capacity is at least doubled. The old and the new buffer must
+  // fit within the limit together, because both exist while the elements are copied.
   template <class T>
   bool make_room(std::vector<T>& vector, size_t more) {
     const size_t size = vector.size() + more;
@@ -110,8 +110,9 @@ class Budget {
   // search steps.
   bool out_of_memory_ = false;
   uint64_t settled_count_ = 0;
-  // The values that spent_count_ and settled_count_ had when the checker last reported its progress
-  // to the caller. The next report contains only the increase since then.
+  // How many search steps the checker had taken, and how many operations it had put in order, when
+  // it last reported its progress to the caller. The next report contains only the increase since
+  // then.
   uint64_t reported_count_ = 0;
   uint64_t reported_op_count_ = 0;
 };

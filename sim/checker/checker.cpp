@@ -61,11 +61,12 @@ class Judge {
     verify();
   }
 
-  // Tries to judge one counter with the fast algorithm, which needs no search. Returns false only
-  // if it finds a violation. If the algorithm cannot handle the counter, parts_[counter].answer is
-  // set to kNotApplicable, and judge_by_search() takes over later.
+  // Checks one counter's operations with the fast algorithm, which needs no search. Returns false
+  // if it finds a violation, and true in all other cases. If the algorithm cannot handle the
+  // counter, parts_[counter].answer is set to kNotApplicable, and judge_by_search() takes over
+  // later.
   //
-  // The function writes only to parts_[counter], so several threads can judge different counters at
+  // The function writes only to parts_[counter], so several threads can check different counters at
   // the same time.
   bool judge_directly(size_t counter) {
     Part& part = parts_[counter];
@@ -82,9 +83,9 @@ class Judge {
     return part.answer != Answer::kViolation;
   }
 
-  // Judges one counter with a search. Returns false if its history is a violation. The function
-  // writes only to parts_[counter], so several threads can judge different counters at the same
-  // time.
+  // Judges one counter by searching for an order of its operations that explains all answers.
+  // Returns false if it proves that there is no such order. The function writes only to
+  // parts_[counter], so several threads can judge different counters at the same time.
   bool judge_by_search(size_t counter) {
     Part& part = parts_[counter];
     part = {};
@@ -97,9 +98,8 @@ class Judge {
     return part.answer != Answer::kViolation;
   }
 
-  // Tells the progress callback that all operations of this counter have been checked, so that the
-  // progress display can reach 100%. Leaves out the operations that were already reported during
-  // the search, so that none is counted twice.
+  // Called when a counter has been checked. Tells the progress callback how many of the counter's
+  // operations have not been reported to it yet, so that the progress display ends at exactly 100%.
   void report_rest(size_t counter, const checker::Budget& budget) const {
     if (!options_.on_progress) return;
     const uint64_t op_count = grouping_.starts[counter + 1] - grouping_.starts[counter];
@@ -148,9 +148,9 @@ class Judge {
     CHECK(error.empty(), "the checker's own linearization is wrong: {}", error);
   }
 
-  // Fills in the statistics in result_. The order of operations that the checker has found shows
-  // how many unanswered operations took effect. If this order has 12 operations, and the history
-  // has 10 answered ones, the other 2 were unanswered.
+  // Fills in the statistics in result_, such as how many unanswered operations took effect. This
+  // number follows from the length of the linearization. For example, if the linearization has 12
+  // operations and the history has 10 answered ones, then 2 unanswered operations took effect.
   void count() {
     result_.op_count = grouping_.answered_count + grouping_.unknown_count;
     if (result_.verdict == CheckResult::Verdict::kOk) {

@@ -67,9 +67,10 @@ struct CheckResult {
   // The number of unanswered operations that the checker assumed to have taken effect. They are
   // part of `linearization`. The number is 0 unless the verdict is kOk.
   uint64_t unknown_used_count = 0;
-  // How many unanswered increments are left over after the checker has explained all answers. The
-  // more there are, the more easily a bug can go unnoticed. For example, if the cluster wrongly
-  // applies an increment by 1 twice, a left-over increment by 1 can explain the extra 1.
+  // The number of unanswered increments that the checker did not need to explain the values that
+  // clients saw. The more there are, the more easily a bug can go unnoticed. For example, if the
+  // cluster wrongly applies an increment by 1 twice, the checker can attribute the extra 1 to an
+  // unanswered increment.
   uint64_t unknown_unspent_count = 0;
   uint64_t states_visited = 0;  // the number of search steps for all counters together
   // Explains why the verdict is not kOk. The text names the counter, the operations involved, and
@@ -77,13 +78,14 @@ struct CheckResult {
   std::string reason;
   // The operations that `reason` is about, as positions in the history.
   std::vector<size_t> culprits;
-  // True if the answers of the operations in `culprits` contradict each other, whatever the other
-  // operations returned. For example, two increments by 1 both returned 1, although the counter
-  // never falls. False if the culprits only show where the violation became visible.
+  // True if the operations in `culprits` prove the violation by themselves. For example, two
+  // increments by 1 both returned 1, although the counter never falls. False if they only show
+  // where the violation became visible.
   //
-  // To be exact, it is true if the history is still a violation after two changes:
-  // - All other increments are treated as unanswered.
-  // - All other reads and rejected increments are removed.
+  // "By themselves" means that the history is still not linearizable if the answers of all other
+  // operations are ignored:
+  // - The other increments count as unanswered.
+  // - The other reads and rejected increments are removed.
   bool culprits_contradict = false;
   // The proof of a kOk verdict: an order of the operations that explains all answers. Empty for
   // other verdicts. Each element is the position of an operation in the history. Operations that
@@ -111,9 +113,9 @@ void for_each_in_order(size_t count, const Task& task);
 
 // Decides whether `history` is linearizable.
 //
-// The function judges each counter separately, by default one after the other. `for_each` runs
-// these tasks. To use several threads, pass a `for_each` that distributes the tasks among them. The
-// result does not depend on the number of threads.
+// Each counter is judged in a separate task. `for_each` runs these tasks, by default one after the
+// other. To use several threads, pass a `for_each` that runs the tasks in parallel. The result does
+// not depend on the number of threads.
 //
 // REQUIRES: validate_history(history) returns an empty string; options.max_clock_error_ns >= 0; the
 // history has fewer than 2^32 - 1 operations.
@@ -121,16 +123,18 @@ CheckResult check_history(const History& history, const CheckOptions& options,
                           const ForEach& for_each = for_each_in_order);
 
 // Returns an empty string if the history is well-formed, and otherwise one sentence about the first
-// malformed operation. For example, an operation is malformed if it returns before it was invoked,
-// if its client has already used its sequence number, or if its client still has another operation
-// open.
+// malformed operation. For example, it is an error if:
+// - an operation returns before it was invoked,
+// - a client uses the same sequence number twice, or
+// - a client starts an operation before its previous one has ended.
 std::string validate_history(const History& history);
 
-// Checks a proof of linearizability: replays the operations of `history` in the order given by
-// `linearization`, which has the format of CheckResult::linearization. Returns an empty string if
-// the order explains all answers, and otherwise what is wrong with it. Takes O(n) time.
-// check_history calls this function before it returns kOk. If the order is wrong, the checker
-// itself has a bug, and check_history crashes with a failed CHECK.
+// Replays the operations of `history` in the order given by `linearization`, and checks that each
+// one produces the answer that its client received. Returns an empty string if so, and otherwise an
+// error message. Takes O(n) time. CheckResult::linearization describes the format of the order.
+//
+// check_history() uses this function to verify its own result before it returns kOk. An error then
+// means a bug in the checker, and causes a failed CHECK.
 std::string verify_linearization(const History& history, const CheckOptions& options,
                                  const std::vector<uint32_t>& linearization);
 

@@ -8,9 +8,8 @@
 namespace tally::sim::checker {
 namespace {
 
-// The largest number of operations that find() searches for answers that contradict each other.
-// With more operations, the search would take too long, so find() gives up at once and returns an
-// empty list.
+// The maximum number of operations among which find() looks for a contradiction. With more
+// operations, the search would take too long, so find() gives up at once and returns an empty list.
 constexpr size_t kConsideredMax = 1000;
 // The maximum number of search states that one call of find() may visit. This limits the call to
 // about a tenth of a second.
@@ -25,9 +24,10 @@ class ContradictionFinder {
   ContradictionFinder(const CounterOps& ops, size_t beam_width)
       : ops_(ops), beam_width_(beam_width) {}
 
-  // Returns a small set of operations that contradict each other, or an empty list if it finds
-  // none. It starts with all operations that were answered by `time`, and drops those that are not
-  // needed for the contradiction: first in large groups, then in smaller and smaller ones.
+  // Returns a small set of operations whose answers contradict each other, or an empty list if none
+  // is found. The search starts with all operations that were answered at or before `time`. It then
+  // drops those that are not needed for the contradiction: first in large groups, then in smaller
+  // and smaller ones.
   std::vector<uint32_t> find(int64_t time) {
     std::vector<uint32_t> found;
     for (const Completed& op : ops_.completed) {
@@ -81,9 +81,10 @@ class ContradictionFinder {
     return answer == Answer::kViolation;
   }
 
-  // Subtracts the cost of checking one history from states_left_, the amount of work that find()
-  // may still do. The cost grows with the size of the history and with the number of search steps.
-  // A step costs more if there are many unanswered increments, because they slow the search down.
+  // Subtracts the cost of checking one history from states_left_, the remaining work budget of the
+  // search for contradicting operations. The cost grows with the size of the history and with the
+  // number of steps that the check took. A step costs more if there are many unanswered increments,
+  // because they slow the check down.
   void pay(const Budget& budget) {
     constexpr uint64_t kOpsPerState = 16;
     const uint64_t op_count = weaker_.completed.size() + weaker_.ambiguous.size();
@@ -92,10 +93,10 @@ class ContradictionFinder {
     states_left_ -= std::min(states_left_, cost);
   }
 
-  // Fills weaker_ with a version of the history in which only the operations in `kept` keep their
-  // answers. Of the other operations:
-  // - successful increments are treated as if their clients had received no answer;
-  // - reads and rejected increments are left out, because they do not change the counter.
+  // Copies the history into weaker_, but erases the answers of all operations that are not in
+  // `kept`:
+  // - Successful increments become unanswered ones, which may or may not have taken effect.
+  // - Reads and rejected increments are left out entirely, because they do not change the counter.
   void weaken(const std::vector<uint32_t>& kept) {
     weaker_.clear();
     weaker_.history = ops_.history;
@@ -116,9 +117,10 @@ class ContradictionFinder {
       weaker_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // Copy the increments that are not in `kept` to weaker_, but without their answers. Skip an
-    // increment if it was invoked after all operations in `kept` had returned, because it came too
-    // late to influence them.
+    // weaker_ is a copy of the history in which only the operations in `kept` have answers. Add the
+    // other successful increments to it as if they had got no answer. Skip an increment if it was
+    // invoked after all operations in `kept` had returned, because it came too late to influence
+    // them.
     for (const Completed& op : ops_.completed) {
       if (!op.is_increment() || op.invoke > ret_max || is_kept(op.index)) continue;
       const Operation& whole = (*ops_.history)[op.index];

@@ -20,11 +20,11 @@ namespace tally::sim::checker {
 // Finds a few operations whose answers cannot all be correct, and returns their positions in the
 // history. Only operations that were answered by `time` are considered.
 //
-// The function does only a limited amount of work, so it may return more operations than necessary.
-// It returns an empty list if it cannot prove a contradiction, or if there are too many operations
-// to examine.
+// The function does limited work, so it may return more operations than necessary. It returns an
+// empty list if it cannot prove a contradiction, or if there are too many operations to examine.
 //
-// `beam_width` is the number of states that the search keeps after each step.
+// The proof may need a search through the possible orders of the operations. `beam_width` is how
+// many orders that search follows at once.
 // REQUIRES: beam_width >= 1.
 std::vector<uint32_t> find_contradiction(const CounterOps& ops, int64_t time, size_t beam_width);
 

@@ -51,16 +51,16 @@
 namespace tally::sim::checker {
 namespace {
 
-// The value of Node::parent for a node that has no parent. This is the root of the tree of partial
-// solutions that the search builds.
+// The search builds a tree of partial solutions. The root has no parent, so its Node::parent has
+// this special value.
 constexpr uint32_t kNoNode = ~uint32_t{0};
 // The approximate size of one entry of the map ChainFiller::by_height_, in bytes. Each entry is
 // charged this much against the checker's memory limit.
 constexpr uint64_t kHeightBytes = 128;
 
-// A group of unanswered increments with the same delta, such as all increments by 10. When the
-// checker needs one of them to explain a rise of the counter, any will do, so it takes the oldest
-// that is left. It therefore only has to remember how many it has taken, and not which.
+// A group of increments that have an unknown outcome and the same delta, such as all increments by
+// 10. They are interchangeable, so the checker always uses the oldest unused one to explain a rise
+// of the counter. A single count is then enough to say which increments have been used.
 struct Level {
   uint64_t delta = 0;
   uint32_t released_count = 0;    // how many were invoked by the current stage's time limit
@@ -69,9 +69,9 @@ struct Level {
 
 // Returns the distinct deltas of the increments in `pool`, from the smallest to the largest.
 std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
-  // There are usually many increments, but they add only a few distinct amounts. To have less to
-  // sort, skip an amount if it is already among the first kFew elements of `deltas`. Any other
-  // duplicates are removed after sorting.
+  // Collect the deltas, and skip most duplicates at once, so that there is less to sort. To keep
+  // this fast, compare each delta only with the first kFew that were collected. There are rarely
+  // more distinct deltas than that. Any remaining duplicates are removed after sorting.
   std::vector<uint64_t> deltas;
   constexpr size_t kFew = 16;
   for (const PoolOp& op : pool) {
@@ -126,10 +126,10 @@ class ChainFiller {
   }
 
  private:
-  // A partial solution of the search. It says which unanswered increments took effect, for the part
-  // of the history up to and including stages_[stage]. It extends the shorter solution
-  // nodes_[parent] with some more increments. `height` is the value that the counter has reached
-  // after all of them.
+  // A partial solution: a choice of unanswered increments that explains the counter's rises so far.
+  // - `parent`: the shorter solution that this one extends, as an index into nodes_.
+  // - `stage`: the last rise that it explains, as an index into stages_.
+  // - `height`: the counter's value after that rise.
   struct Node {
     uint32_t parent;
     uint32_t stage;
@@ -144,9 +144,9 @@ class ChainFiller {
 
   uint32_t* used_by(uint32_t node) { return used_.data() + size_t{node} * levels_.size(); }
 
-  // Lets the search use all increments that were invoked at or before `limit`. Later increments
-  // stay unavailable, because they cannot explain a value that the counter had before they were
-  // invoked.
+  // Lets the search use all increments that were invoked at or before the time `limit`. The search
+  // is about to explain a value that the counter had reached by that time, so later increments
+  // cannot have contributed to it.
   void release(int64_t limit) {
     while (released_ < pool_.size() && pool_[released_].invoke <= limit) {
       ++level_of(pool_[released_].delta).released_count;
@@ -159,24 +159,26 @@ class ChainFiller {
     by_height_.clear();
   }
 
-  // Returns true if stages_[s] can be skipped, because any solution for the next stage also solves
-  // this one. For example, this stage demands that the counter reaches 5 by time 10, and the next
-  // demands 8 by time 20. If no increment was invoked between these times, a counter that can reach
-  // 8 by time 20 can already do so by time 10. It then also reaches 5 in time.
+  // Returns true if the requirement stages_[s] can be skipped, because meeting the next requirement
+  // also meets this one.
   //
-  // A stage is never skipped if a successful operation lies between it and the next.
+  // For example, the counter must reach 5 by time 10, and 8 by time 20. Suppose that no increment
+  // was invoked between these times. The increments that bring the counter to 8 were then all
+  // available by time 10, so it can also reach 5 in time.
+  //
+  // A requirement is never skipped if a successful operation lies between it and the next.
   bool is_implied_by_next(uint32_t s) const {
     if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
   }
 
-  // Extends the partial solution `node` so that it raises the counter as far as
-  // stages_[stage_index] requires. Returns false if the budget ran out.
+  // Looks for unanswered increments that explain one rise of the counter, stages_[stage_index].
+  // Adds them to `node`, a partial solution that explains the earlier rises. Returns false if the
+  // checker has reached its limit of work or memory.
   //
-  // There can be several ways to do this, and each becomes a new partial solution. For example,
-  // suppose that the counter must rise by at least 7, and the unused increments have the deltas 1
-  // and 10. Then both 7 x 1 and 1 x 10 are enough. So the function tries the rise rounded up to a
-  // multiple of each delta.
+  // Several totals may fit, and each gives a new partial solution. The function finds them by
+  // rounding the rise up to a multiple of each size of increment. For example, for a rise of at
+  // least 7, with increments by 1 and by 10, it tries the totals 7 and 10.
   bool expand(uint32_t node, uint32_t stage_index) {
     const Stage& stage = stages_[stage_index];
     const uint64_t height = std::max(nodes_[node].height, stage.from);
@@ -198,12 +200,14 @@ class ChainFiller {
     return true;
   }
 
-  // Tries to raise the counter from `from` by exactly `amount`, by adding unused increments to
-  // those already chosen in nodes_[node]. Large increments are used first: for 12, the function
-  // prefers 10 + 1 + 1 to twelve increments by 1.
+  // Tries to raise the counter from `from` by exactly `amount`, using only increments that the
+  // partial solution nodes_[node] has left unused. Large increments are used first: for 12, the
+  // function prefers 10 + 1 + 1 to twelve increments by 1.
   //
-  // The extended choice is stored in by_height_, unless an equally good or better one reaches the
-  // same counter value. Returns false only if the search has reached its limit on steps or memory.
+  // On success, the result is a new partial solution. It is stored in by_height_, unless another
+  // one reaches the same counter value and leaves equally or more useful increments unused.
+  //
+  // Returns false only if the search has reached its limit on steps or memory.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
     if (!budget_.spend() || !budget_.make_room(used_, levels_.size()) ||
         !budget_.make_room(nodes_, 1)) {
@@ -236,19 +240,21 @@ class ChainFiller {
     return budget_.spend(comparison_count / kComparisonsPerState);
   }
 
-  // Decides whether `candidate`, one way of raising the counter to some value, is worth keeping.
-  // `others` holds the best ways so far that reach the same value. Returns false if one of them is
-  // at least as good as `candidate`. Otherwise, adds `candidate` to `others`, removes the ways that
-  // are worse, and returns true.
+  // Decides whether `candidate`, a choice of unanswered increments, is worth keeping. `others`
+  // holds the best choices so far that bring the counter to the same value. A choice is better if
+  // the increments that it leaves unused can explain more of what follows.
+  //
+  // Returns false if one of `others` is at least as good as `candidate`. Otherwise, adds
+  // `candidate` to `others`, removes the choices that are worse, and returns true.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
       // Drop `candidate` if the solution `other` is at least as good.
       //
-      // This early return leaves `others` unchanged. The loop removes only solutions that are worse
-      // than `candidate`, and there are none: they would also be worse than `other`, and the list
-      // never holds a solution that is worse than another one in it.
+      // Returning in the middle of the loop is safe, because nothing has been removed from `others`
+      // yet. The loop removes only solutions that `candidate` beats, and `other` would beat those
+      // too. But no solution in `others` ever beats another.
       if (leaves_finer(other, candidate)) return false;
       if (!leaves_finer(candidate, other)) others[kept++] = other;
     }
@@ -257,11 +263,13 @@ class ChainFiller {
     return true;
   }
 
-  // Compares two choices of increments, `a` and `b`. Returns true if the increments that `a` leaves
-  // unused are at least as useful as those that `b` leaves. Many small ones are more useful than
-  // one large one: ten increments by 1 can explain any later rise from 1 to 10, but one increment
-  // by 10 cannot. The top of this file has the exact definition.
-  // REQUIRES: the increments of both choices have the same sum, which is below 2^64.
+  // Compares two partial solutions, `a` and `b`, by the increments that each has left over for
+  // explaining later rises of the counter. Returns true if those of `a` are at least as useful as
+  // those of `b`.
+  //
+  // Small increments are more useful than large ones: ten increments by 1 can explain any rise from
+  // 1 to 10, but one increment by 10 cannot. The top of this file has the exact definition.
+  // REQUIRES: the increments used by `a` and by `b` have the same sum, which is below 2^64.
   bool leaves_finer(uint32_t a, uint32_t b) {
     uint64_t sum_a = 0;
     uint64_t sum_b = 0;
@@ -273,9 +281,8 @@ class ChainFiller {
     return true;
   }
 
-  // Writes the result of the search into `filling`. The result lists the increments that are
-  // assumed to have taken effect although their clients got no answer, in the order in which they
-  // are applied. nodes_[node] is the last step of the successful search.
+  // Writes the solution into `filling`: the unanswered increments that the search has chosen, in
+  // the order in which they take effect. nodes_[node] is the last step of the solution.
   void collect(uint32_t node, Filling& filling) {
     std::vector<uint32_t> path;
     for (uint32_t n = node; n != 0; n = nodes_[n].parent) path.push_back(n);
@@ -291,9 +298,9 @@ class ChainFiller {
       }
       filling.ends[nodes_[path[i]].stage] = static_cast<uint32_t>(filling.ops.size());
     }
-    // Each stage is one rise of the counter, and filling.ends[s] says where its increments end in
-    // filling.ops. A stage that run() has skipped has no increments, so give it the same end as the
-    // stage before it.
+    // Set filling.ends for the rises of the counter that run() has skipped. filling.ops lists the
+    // increments of all rises, one rise after another, and those of rise s end at filling.ends[s].
+    // A skipped rise has no increments, so it ends at the same position as the rise before it.
     for (size_t s = 1; s < stages_.size(); ++s) {
       filling.ends[s] = std::max(filling.ends[s], filling.ends[s - 1]);
     }
@@ -305,16 +312,18 @@ class ChainFiller {
   std::vector<Level> levels_;
   size_t released_ = 0;
   std::vector<Node> nodes_;  // element 0 is the starting point, which uses no increments
-  // How many increments of each size the search has used in each of its partial solutions, such as
-  // "two by 1 and one by 10". This is a table, stored row by row. It has one row for each solution
-  // in nodes_, and one column for each delta in levels_.
+  // A table of how many increments of each size each partial solution uses. It has one row for each
+  // solution in nodes_, and one column for each size in levels_. With the sizes 1 and 10, for
+  // example, the row {2, 3} means two increments by 1 and three increments by 10. The table is
+  // stored row by row.
   std::vector<uint32_t> used_;
-  // The partial solutions that the search will extend next, as positions in nodes_. Each is one way
-  // to choose unanswered increments that add up to the rises of the counter handled so far.
+  // The partial solutions that the search will extend next, as positions in nodes_. The search
+  // explains the counter's rises one after another, by choosing increments whose clients got no
+  // answer. A partial solution is one such choice for all rises before the current one.
   std::vector<uint32_t> frontier_;
-  // The ways found so far to explain the counter's values up to and including the current rise, as
-  // positions in nodes_. The key is the counter value that they reach. When this rise is done, they
-  // are copied to frontier_, from which the search continues.
+  // The partial solutions found so far for the rise of the counter that the search is working on.
+  // Each is a position in nodes_, and the key is the counter value that it reaches. Before the
+  // search moves on to the next rise, it copies these solutions to frontier_.
   std::map<uint64_t, std::vector<uint32_t>> by_height_;
 };
 

@@ -35,27 +35,29 @@ namespace tally::sim::checker {
 // the next successful operation is a read that returns 8 at time 100. The missing 3 must come from
 // increments whose clients got no answer, and must have been added by time 100.
 //
-// `from`, `low` and `high` are counter values, converted so that even a falling counter appears to
-// rise (see MonotoneSolver::height()).
+// A counter that only falls is handled by the same code: its values are mirrored, so that it
+// appears to rise. MonotoneSolver::height() has done this conversion for `from`, `low` and `high`.
 struct Stage {
-  // The counter's value before it rose, as the previous successful operation left it.
+  // The value from which the counter must rise. It is the result of the previous successful
+  // operation.
   uint64_t from;
   // The counter must reach a value between `low` and `high`, both inclusive. The two are equal if
   // the exact value is known, for example because a read returned it.
   uint64_t low;
   uint64_t high;
-  // The time by which the counter must have reached a value between `low` and `high`. Only
-  // increments that were invoked by this time can have helped it to get there.
+  // The deadline for this rise of the counter, such as the time at which a read returned the higher
+  // value. Only increments that were invoked by this time can have contributed to the rise.
   int64_t limit;
-  // Says where the counter must rise, as a position among the successful operations, which are
-  // sorted by counter value. For example, 3 means between the third and the fourth operation.
+  // How many successful operations take effect before this rise of the counter. For example, 3
+  // means that the counter rises between the third and the fourth operation.
   uint32_t item;
 
   bool is_exact() const { return low == high; }
 };
 
-// An increment with an unknown outcome. It may explain why the counter's value jumped between two
-// successful operations.
+// An increment whose client never learned whether it took effect. The checker may use it to explain
+// a jump in the counter's value: if one read returned 5 and the next returned 8, such an increment
+// may have added the missing 3.
 struct PoolOp {
   uint64_t delta;  // always positive, because the signs are reversed if the counter falls
   int64_t invoke;
@@ -66,20 +68,22 @@ struct PoolOp {
 // increments add up to, these functions choose unanswered increments that make up the difference.
 // For a difference of 3, for example, they could choose an increment by 1 and an increment by 2.
 struct Filling {
-  // The increments that explain the rises of the counter, in the order in which they take effect.
-  // Each element is the position of an increment in the history.
+  // The increments that are assumed to have taken effect, although their clients got no answer.
+  // They are listed in the order in which they took effect. Each element is the position of an
+  // increment in the history.
   std::vector<uint32_t> ops;
-  // Divides `ops` among the stages, which are the rises of the counter that had to be explained.
-  // ends[i] is the position in `ops` just after the last increment of stage i. For example, {2, 3}
-  // means that stage 0 uses ops[0] and ops[1], and stage 1 uses ops[2].
+  // Says which increments in `ops` explain which rise of the counter. ends[i] is the position in
+  // `ops` at which the increments for rise i end. For example, {2, 3} means that ops[0] and ops[1]
+  // explain the first rise, and ops[2] explains the second.
   std::vector<uint32_t> ends;
 };
 
-// Says where fill_chain() or fill_any() has failed. `stage` is a position in their argument
-// `stages`, which lists the values that the counter must have reached by certain times.
-// - If the function returned kViolation, no choice of increments satisfies this stage together with
-//   all earlier ones.
-// - If it returned kUndecided, it ran out of its budget at this stage.
+// Says which requirement fill_chain() or fill_any() could not meet. These functions choose
+// increments to meet a list of requirements, `stages`, such as "the counter reached 8 by time 100".
+// `stage` is an index into this list.
+// - If the function returned kViolation, no choice of increments meets this requirement together
+//   with all earlier ones.
+// - If it returned kUndecided, it reached its limit on work or memory at this requirement.
 struct FillFailure {
   uint32_t stage = 0;
 };
@@ -102,10 +106,11 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// A slower version of fill_chain() that works for any deltas, even if they do not divide one
-// another, such as 3 and 5. It tries combinations of the unanswered increments in `pool`, until one
-// explains all the rises of the counter in `stages`. Sets `filling` if it succeeds, and otherwise
-// `failure`.
+// Chooses increments from `pool` that explain all the rises of the counter in `stages`, by trying
+// combinations of them. Sets `filling` if it succeeds, and otherwise `failure`.
+//
+// This is slower than fill_chain(), but it also works for deltas that do not divide one another,
+// such as 3 and 5.
 //
 // REQUIRES: every stage ends at an exactly known value (low == high); `pool` is sorted by (invoke,
 // index); the time limits of the stages never decrease.

@@ -38,19 +38,20 @@
 namespace tally::sim::checker {
 namespace {
 
-// The maximum number of 64-bit operations that some_subset_fits() may perform, which is about a
-// tenth of a second of work. If its test would need more, the test is skipped.
+// Limits the work of some_subset_fits(), which tests whether some increments add up to a given
+// amount. The test is skipped if it would have to process more than this many 64-bit words, which
+// takes about a tenth of a second.
 constexpr uint64_t kSubsetWorkMax = 200'000'000;
 // The maximum number of dead ends that the search remembers. A dead end is a situation from which
 // the search had to backtrack. Remembering it saves exploring it a second time, but costs memory.
 constexpr size_t kDeadEndCountMax = 1'000'000;
-// The search may take only a limited number of steps. In a loop over AnyFiller::classes_, this many
-// elements count as one step, because they take about as long.
+// Visiting this many elements of AnyFiller::classes_ takes about as long as one step of the search.
+// So it counts as one step towards the search's limit on steps.
 constexpr uint64_t kClassesPerState = 1024;
 
-// A group of increments that got no answer and have the same delta, such as 10. Any of them can
-// account for a rise of the counter by 10. So the search always takes the oldest unused one, and
-// only has to remember how many it has used.
+// A group of increments that got no answer and have the same delta, such as 10. Once invoked, they
+// are interchangeable: any of them can account for a rise of the counter by 10. So the search
+// simply uses them in the order of their invocation, and only has to remember how many it has used.
 struct Class {
   uint64_t delta;
   std::vector<uint32_t> indexes;  // positions in the history, sorted by invocation
@@ -62,13 +63,13 @@ struct Class {
 
 constexpr size_t kNoLimit = ~size_t{0};
 
-// The limits for one attempt of the search. The search looks for unanswered increments that add up
-// to each jump in the counter's value, such as +1 and +2 for a jump from 5 to 8. The first attempt
-// has low limits, so it ends quickly. If it finds no solution, the search starts again with higher
-// limits.
+// The limits for one attempt to explain the jumps in the counter's value. For each jump, the search
+// looks for unanswered increments that add up to it, such as +1 and +2 for a jump from 5 to 8. The
+// first attempt has low limits, so it ends quickly. If it finds no solution, the search starts
+// again with higher limits.
 struct Pass {
-  // The maximum number of increments that the search may add up to account for one jump in the
-  // counter's value. With a maximum of 2, a jump by 12 can be 10 + 2, but not 10 + 1 + 1.
+  // The maximum number of unanswered increments that the search may combine to explain one jump in
+  // the counter's value. With a maximum of 2, a jump by 12 can be 10 + 2, but not 10 + 1 + 1.
   size_t size_max;
   // The maximum number of combinations of increments that the search tries for one unexplained
   // change of the counter. For a change from 5 to 8, for example, +3 is one combination, and +1
@@ -76,13 +77,14 @@ struct Pass {
   size_t choice_max;
   // How many recent increments the search considers when it looks for some that add up to a jump in
   // the counter's value. With 64, it considers the last 64 that were invoked before the jump. This
-  // saves time and is usually enough, because most increments take effect soon.
+  // saves time and is usually enough, because most increments take effect soon after they are
+  // invoked.
   //
-  // The limit does not apply to the increment that completes the sum: if 3 is still missing, any
-  // unused increment by 3 will do, however old.
+  // The last increment of a sum is exempt from this limit. For example, if the sum is still 3 short
+  // of the jump, any unused increment by 3 will do, however old.
   size_t recent_max;
-  // How many times the search may backtrack. After that, it starts again with higher limits, which
-  // it takes from the next element of kPasses.
+  // How many times the search may backtrack in one attempt. If it needs more, it starts a new
+  // attempt with the next element of kPasses, which allows more work.
   size_t dead_end_max;
 
   bool tries_all() const { return size_max == kNoLimit; }
@@ -99,43 +101,47 @@ struct Part {
   uint32_t count;
 };
 // A combination of increments that adds up to one jump in the counter's value. For a jump by 12,
-// this could be one increment by 10 and two increments by 1. The parts are sorted by delta, largest
-// first.
+// this could be one increment by 10 and two increments by 1. The vector has one element for each
+// delta, and the largest delta comes first.
 using Choice = std::vector<Part>;
 
-// One frame on the stack of the backtracking search. It belongs to one unexplained jump in the
-// counter's value, such as from 5 to 17. It lists the combinations of increments that could explain
-// this jump, and says which of them the search is trying now.
+// One frame on the stack of the backtracking search. Each frame deals with one jump in the
+// counter's value that no answered increment explains, such as from 5 to 17. The frame lists the
+// combinations of unanswered increments that could have caused the jump, and says which combination
+// is being tried now.
 struct Frame {
   // The combinations of increments that could have taken the counter from one observed value to the
-  // next. If `tries_all` is true, the combinations are computed one at a time, and the vector holds
-  // only the current one.
+  // next. If `tries_all` is true, there may be too many to store, so the vector holds only the
+  // combination that is being tried now.
   std::vector<Choice> choices;
-  // The position in `choices` of the combination of increments to try next. The one before it, if
-  // any, is being tried now.
+  // The position in `choices` of the next combination of increments to try. If `next` is above 0,
+  // the search is currently trying choices[next - 1].
   size_t next = 0;
   size_t released_before = 0;  // how many increments the previous gap could use (see released_)
   uint64_t held_bytes = 0;
-  // True if the search tries every combination of increments that could add up to the jump in the
-  // counter's value, and not just a few. There may be too many combinations to store, so
-  // next_filling() then computes them one at a time.
+  // True if the search tries every combination of increments that could explain this frame's rise
+  // of the counter. False if it tries only a few. A complete list could be too long to store, so
+  // next_filling() computes its combinations one at a time.
   bool tries_all = false;
 };
 
-// The increments with one delta that the search has not used yet, for example all increments by 6.
-// `divisor` and `total` also cover the unused increments with smaller deltas. They let the search
-// see early that these increments cannot produce a given jump in the counter's value. For example,
-// increments by 6 and 4 can never add up to 7, because both are even.
+// A summary of the increments that the search has not used yet:
+// - `left` counts those that add exactly `delta`.
+// - `divisor` and `total` describe those that add `delta` or less.
+//
+// The summary lets the search see early that a jump in the counter's value is impossible. For
+// example, increments by 6 and 4 can never add up to 7, because both are even.
 struct Suffix {
   uint32_t cls;
   uint64_t left;  // the number of unused increments in this class
   uint64_t delta;
-  // The greatest common divisor of the deltas of all unused increments that add `delta` or less.
-  // These increments can only add up to a multiple of it. For example, with increments by 4 and 6
-  // it is 2, so the search need not try to reach an odd sum.
+  // The greatest common divisor of all increments of size `delta` or less that the search has not
+  // chosen yet. Any sum of these increments is a multiple of this divisor. For example, increments
+  // by 4 and 6 have the divisor 2, so the search need not try to reach an odd sum.
   uint64_t divisor;
-  // The most that the counter can rise through the remaining increments of size `delta` or less:
-  // their sum. If the counter must rise by more, the search need not try these increments.
+  // The sum of all increments of size `delta` or less that the search has not chosen yet. If the
+  // counter must rise by more than this sum, these increments are not enough, so the search need
+  // not try their combinations.
   unsigned __int128 total;
 };
 
@@ -166,13 +172,14 @@ class AnyFiller {
         return Answer::kViolation;
       }
     }
-    // This line is never reached, because the last pass always decides or runs out of budget.
+    // This line is never reached. The last round of the loop tries every combination of increments,
+    // so it always returns an answer, even if only kUndecided.
     return Answer::kUndecided;
   }
 
  private:
-  // classes_ groups the unanswered increments by the amount that they add. Returns the position of
-  // the first group whose amount is at least `delta`, or classes_.size() if there is none.
+  // Finds the first group of unanswered increments in which each increment adds at least `delta`.
+  // Returns the group's position in classes_, or classes_.size() if there is no such group.
   size_t class_of(uint64_t delta) const {
     const auto it = std::lower_bound(classes_.begin(), classes_.end(), delta,
                                      [](const Class& c, uint64_t d) { return c.delta < d; });
@@ -197,13 +204,12 @@ class AnyFiller {
     frames_.pop_back();
   }
 
-  // Makes one attempt, within the limits in `pass`, to explain all jumps in the counter's value.
-  // For example, if a read returns 5 and the next returns 8, increments with an unknown outcome
-  // must have added 3. The possible answers are:
-  // - kOk: all jumps are explained, and frames_ contains the solution.
-  // - kViolation: the attempt has tried everything, and there is no solution.
-  // - kNotApplicable: the attempt found no solution, but has not tried everything.
-  // - kUndecided: the search has used up its allowed work or memory.
+  // Makes one attempt, within the limits in `pass`, to find unanswered increments that add up to
+  // each jump in the counter's value. For a jump from 5 to 8, these could be +1 and +2. Returns:
+  // - kOk if it found a solution, which is then in frames_.
+  // - kViolation if it tried everything, and there is no solution.
+  // - kNotApplicable if it found no solution, but `pass` did not let it try everything.
+  // - kUndecided if the checker has reached its limit on steps or memory.
   Answer run_pass(const Pass& pass) {
     reset();
     size_t dead_end_count = 0;
@@ -221,10 +227,12 @@ class AnyFiller {
     return Answer::kOk;
   }
 
-  // Moves the search on to the next unexplained rise of the counter, such as from 5 to 8. Pushes
-  // the combinations of increments that could explain it onto the search's stack, frames_. If the
-  // search has already failed in the same situation, the list of combinations stays empty, so that
-  // it backtracks at once. Returns false if the checker has reached its limit on steps or memory.
+  // Moves the search on to the next unexplained rise of the counter, such as from 5 to 8. Pushes a
+  // frame onto frames_, with the combinations of increments that could explain this rise. If the
+  // search has already failed in the same situation, the frame gets no combinations, which makes
+  // the search backtrack at once.
+  //
+  // Returns false if the checker has reached its limit on steps or memory.
   bool enter(const Pass& pass) {
     const size_t stage = frames_.size();
     if (!budget_.hold(sizeof(Frame))) return false;
@@ -285,9 +293,9 @@ class AnyFiller {
     return false;
   }
 
-  // Remembers that the search could not explain the current jump in the counter's value, so that it
-  // need not try again. The record names this jump, and the increments that were already used to
-  // explain earlier jumps.
+  // Records a dead end, so that the search need not explore it again. At a dead end, the search has
+  // found no usable increments that add up to the current jump in the counter's value. The record
+  // names this jump, and the increments that earlier jumps had already used up.
   //
   // The records only save time. So the function adds no more once there are kDeadEndCountMax of
   // them, or once they take half of the allowed memory.
@@ -311,9 +319,9 @@ class AnyFiller {
     return (bits ^ (bits >> 32)) * 0xD6E8FEB86659FD93U;
   }
 
-  // Returns how many unanswered increments of each size the search currently assumes to have taken
-  // effect, in the order of classes_. dead_ends_ stores such lists, so that the search can
-  // recognise a choice of increments that has already failed.
+  // Counts the unanswered increments that the search currently assumes to have taken effect.
+  // Returns one count for each size of increment, smallest size first. dead_ends_ stores such
+  // lists, so that the search can recognise a choice of increments that has already failed.
   std::vector<uint32_t> used_counts() const {
     std::vector<uint32_t> counts;
     counts.reserve(classes_.size());
@@ -321,9 +329,8 @@ class AnyFiller {
     return counts;
   }
 
-  // The search is trying to explain why the counter went from one observed value to the next. Adds
-  // `choice`, a combination of increments, to the explanations that it will try. Returns false if
-  // there is not enough memory.
+  // Adds `choice` to the combinations of increments that the search will try as explanations for
+  // the current rise of the counter. Returns false if there is not enough memory.
   bool add_choice(const Choice& choice) {
     Frame& frame = frames_.back();
     const uint64_t bytes = 2 * sizeof(Choice) + choice.size() * sizeof(Part);
@@ -333,10 +340,10 @@ class AnyFiller {
     return true;
   }
 
-  // Lists the ways to explain a jump of `amount` in the counter's value, and stores them in
-  // frames_.back(). Each way is a combination of unanswered increments that no earlier jump has
-  // used. `pass` limits the number and the size of the combinations. Returns false if the checker
-  // has reached its limit of work or memory.
+  // Lists combinations of unanswered increments that add up to `amount`, a jump in the counter's
+  // value. Increments that already explain an earlier jump are left out. The list goes into
+  // frames_.back(). `pass` says how many combinations may be listed, and how many increments each
+  // may have. Returns false if the checker has reached its limit of work or memory.
   bool list_choices(const Pass& pass, uint64_t amount) {
     const size_t single = class_of(amount);
     if (single < classes_.size() && classes_[single].delta == amount &&
@@ -394,10 +401,10 @@ class AnyFiller {
       choice.push_back({suffix.cls, static_cast<uint32_t>(count)});
       rest -= count * suffix.delta;
     }
-    // `choice` may have grown, so count its memory against the search's memory limit.
-    // frame.held_bytes is the amount that is already counted for `frame`, including `choice`. Raise
-    // it to at least the size of `choice`. This can underestimate the frame's memory, but by at
-    // most half, which is good enough.
+    // `choice` may have grown, so count the growth against the search's memory limit.
+    // frame.held_bytes is the amount counted so far. It becomes the size of the frame or the size
+    // of `choice`, whichever is larger. Their sum would be more exact, but the larger size is at
+    // least half of the sum, which is good enough.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
@@ -428,9 +435,9 @@ class AnyFiller {
     return at + 1;
   }
 
-  // Returns the position in suffixes_ of the element that has the same delta as the group of
-  // increments classes_[cls]. A binary search is possible because suffixes_ is sorted from the
-  // largest delta to the smallest.
+  // Returns the position in suffixes_ of the entry for the group of increments classes_[cls].
+  // suffixes_ has one entry for each delta that the search can still use. It is sorted from the
+  // largest delta to the smallest, which allows a binary search.
   size_t place_of(uint32_t cls) const {
     const auto it =
         std::lower_bound(suffixes_.begin(), suffixes_.end(), classes_[cls].delta,
@@ -438,10 +445,10 @@ class AnyFiller {
     return static_cast<size_t>(it - suffixes_.begin());
   }
 
-  // Lists the increments that can help to add up to `amount`: those that are smaller than it and
-  // still available. The list goes into suffixes_, with one element for each delta, largest first.
-  // Returns how many deltas were examined, so that the caller can count them towards the search's
-  // work limit.
+  // Lists the unused increments that are smaller than `amount`, so that the search can combine them
+  // to reach that sum. The list is stored in suffixes_, with one element for each size of
+  // increment, largest first. Returns how many sizes were examined, which the caller counts towards
+  // the search's work limit.
   uint64_t list_suffixes(uint64_t amount) {
     suffixes_.clear();
     const size_t end = class_of(amount);
@@ -460,8 +467,8 @@ class AnyFiller {
 
   // Prepares the search for increments that add up to `amount`. Fills candidates_ with the sizes of
   // the available increments below `amount`, largest first. For example, if `amount` is 10 and
-  // increments by 3, 7 and 12 are available, the candidates are 7 and 3. The function looks only at
-  // the newest pass.recent_max increments.
+  // increments by 3, 7 and 12 are available, the candidates are 7 and 3. To save time, only the
+  // most recently invoked increments are considered. `pass.recent_max` says how many.
   //
   // Returns an upper limit for the number of increments in such a sum, or 0 if there are no
   // candidates.
@@ -485,9 +492,9 @@ class AnyFiller {
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
-    // Return the most increments that can add up to `amount`. All but the last must come from the
-    // left_count unused increments that were counted above. The last one may have any delta, so add
-    // 1 for it.
+    // Return an upper limit for the number of increments in a sum that equals `amount`. The
+    // candidates provide left_count increments. Add 1, because the search may complete a sum with
+    // one increment that is not among the candidates.
     return kept == 0 ? 0 : left_count + 1;
   }
 
@@ -535,17 +542,20 @@ class AnyFiller {
     return true;
   }
 
-  // Returns how many increments of the group classes_[c], such as all increments by 10, have been
-  // chosen so far. extend() collects the chosen increments in choice_.
+  // Returns how many increments by classes_[c].delta are in choice_, the combination of increments
+  // that extend() is building.
   uint32_t taken_of(size_t c) const {
     return static_cast<uint32_t>(std::count_if(choice_.begin(), choice_.end(),
                                                [&](const Part& part) { return part.cls == c; }));
   }
 
-  // Tests whether some unanswered increments add up to stages_[stage], an unexplained rise of the
-  // counter. The test is optimistic: it may use every increment that was invoked early enough, even
-  // those that other rises need. So the result false proves that the clients' answers are wrong.
-  // Returns true if such increments exist, or if the test would take too long.
+  // Tests whether some unanswered increments add up to stages_[stage], a rise of the counter that
+  // no successful operation has caused. Returns true if they do, or if the test would take too
+  // long.
+  //
+  // The test is optimistic: it may use every increment that was invoked early enough, even those
+  // that other rises need. So if the function returns false, the clients' answers are certainly
+  // wrong.
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
     std::vector<uint64_t> counts(classes_.size(), 0);
@@ -588,8 +598,8 @@ class AnyFiller {
     return (sums[(bit_count - 1) / 64] >> ((bit_count - 1) % 64) & 1) != 0;
   }
 
-  // Writes the solution into `filling`: for each rise of the counter, such as from 5 to 8, the
-  // increments that the search has chosen to explain it.
+  // Writes the search's result into `filling`: which unanswered increments caused each rise of the
+  // counter. For a rise from 5 to 8, these could be an increment by 1 and an increment by 2.
   void collect(Filling& filling) const {
     std::vector<uint32_t> used(classes_.size(), 0);
     filling.ops.clear();
@@ -617,24 +627,28 @@ class AnyFiller {
   // frame for each gap reached so far. The last frame belongs to the gap that is being filled now.
   std::vector<Frame> frames_;
   // The situations in which the search has already failed, so that it need not explore them again.
-  // For example, {4, {2, 0}} means that it could not continue from the counter's jump number 4
-  // (stages_[4]), after using two increments with the smallest delta and none with the next larger
-  // one (see classes_).
+  // Each entry consists of:
+  // - the rise of the counter at which the search got stuck, as an index into stages_, and
+  // - how many increments of each size it had used before that rise, from the smallest size to the
+  //   largest.
   std::set<std::pair<size_t, std::vector<uint32_t>>> dead_ends_;
-  // The same entries as in dead_ends_, but with each list of numbers replaced by its hash value.
-  // Hash values are much faster to compare than lists, so the search looks here first, and looks
-  // into dead_ends_ only after a match.
+  // A fast way to test whether the search has already failed in the same situation. Each entry
+  // corresponds to one in dead_ends_, but holds a hash instead of the list of counts. Hashes are
+  // much faster to compare than lists, so the search looks here first, and looks into dead_ends_
+  // only after a match.
   std::set<std::pair<size_t, uint64_t>> dead_end_hashes_;
   // The memory that dead_ends_ and dead_end_hashes_ take, in bytes.
   uint64_t dead_end_bytes_ = 0;
-  // A hash of the increments that the search has chosen so far to explain jumps in the counter's
-  // value. It is the sum of their hash_of() values. With it, the search can check quickly whether
-  // the same increments have already led to a dead end.
+  // A hash of the unanswered increments that the search currently assumes to have taken effect: the
+  // sum of their hash_of() values. The hash lets the search check quickly whether assuming the same
+  // increments has already led to a dead end.
   uint64_t used_hash_ = 0;
-  // The deltas that the search may combine to explain the current gap in the counter's values. For
-  // a gap from 20 to 32, these could be 10, 5 and 1. Each delta is stored as its position in
-  // classes_. Only the quick, early passes of the search use this list. The last pass tries every
-  // combination, and uses suffixes_.
+  // The sizes of increments that the search may combine to explain the current rise of the counter.
+  // For a rise from 20 to 32, these could be 10, 5 and 1. Each size is stored as its position in
+  // classes_.
+  //
+  // Only the search's first, quick attempts use this list. Its final, exhaustive attempt uses
+  // suffixes_ instead.
   std::vector<uint32_t> candidates_;
   // The increments that could explain why the counter rose between two answers, grouped by delta,
   // largest first. Only the final, exhaustive search uses this list. The quicker attempts before it
@@ -642,12 +656,12 @@ class AnyFiller {
   std::vector<Suffix> suffixes_;
   // The combination of increments that extend() is building.
   Choice choice_;
-  // An index into stages_: the latest jump in the counter's value for which this attempt of the
-  // search has found no increments that add up to it. If the search fails, the error message names
-  // this jump.
+  // Says which rise of the counter the error message names if the search fails, as an index into
+  // stages_. Whenever no combination of increments adds up to a rise, the search notes that rise
+  // here, unless it has already noted a later one. Each new attempt of the search resets this to 0.
   size_t worst_stage_ = 0;
-  // True if the current attempt of the search has skipped some combinations to save time. If the
-  // attempt then finds no solution, this does not prove that there is none.
+  // True if the search has skipped some combinations of increments in its current attempt, to save
+  // time. If this attempt finds no solution, there may still be one.
   bool left_out_ = false;
 };
 

@@ -208,8 +208,9 @@ class LineReader {
     return {};
   }
 
-  // Checks whether the fields of the operation fit together. For example, only an "add" may have a
-  // "delta". All fields of the operation have been read by now.
+  // Returns an error message if the fields of the operation do not fit together, and otherwise an
+  // empty string. For example, only an "add" may have a "delta".
+  // REQUIRES: all fields of the operation have been read.
   std::string check_operation() const {
     if ((seen_ & kAlways) != kAlways) {
       for (unsigned field = 0; field < kFieldCount; ++field) {
@@ -293,7 +294,7 @@ size_t count_lines(std::string_view text) {
   return count;
 }
 
-// Returns the number of the line that contains the operation at this position of the history. This
+// Returns the number of the line in `text` that contains the operation history[position]. This
 // function is used only for error messages, because it is slow: it searches from the beginning of
 // the text.
 uint64_t line_of(std::string_view text, size_t position) {
@@ -304,8 +305,9 @@ uint64_t line_of(std::string_view text, size_t position) {
   return cutter.line_number();
 }
 
-// A quick test that the file is in order for every client. Each operation must have a higher
-// sequence number than the client's previous one, and must begin after that one has returned.
+// A quick test that the file lists each client's operations one after the other. Each operation
+// must have a higher sequence number than the client's previous one, and must begin after that one
+// has returned.
 //
 // If the test passes, no client has reused a number or had two operations open at once. If it
 // fails, the lines may just be unsorted, so the slower find_conflict() decides.
@@ -324,7 +326,8 @@ class LaneWatch {
 
  private:
   // The sequence number and the return time of a client's most recent operation. The client's next
-  // operation is in order if it has a higher number, and does not begin before this time.
+  // operation should have a higher number, and should not begin before this time. Otherwise,
+  // in_order_ becomes false.
   struct Lane {
     uint64_t sequence = 0;
     std::optional<int64_t> return_ns;
@@ -407,9 +410,9 @@ Conflict find_overlap(const History& history) {
   };
   Conflict found;
   // Look for two operations of one client that overlap in time. The loop visits each client's
-  // operations in the order of their invocation. `longest` is the operation with the latest return
-  // so far. An operation that begins after `longest` has returned cannot overlap any earlier one,
-  // so one comparison is enough.
+  // operations in the order of their invocation. Of those visited so far, `longest` is the one that
+  // returns last. It is enough to compare each operation with `longest`: if it begins after
+  // `longest` has returned, all other earlier operations have returned too.
   size_t longest = 0;
   for (const size_t position : positions) {
     const Operation& a = history[longest];
@@ -447,9 +450,9 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
   LineReader reader;
   LineCutter cutter(text);
   LaneWatch watch;
-  // simdjson reads a few bytes beyond the end of each line. For a line near the end of `text`,
-  // these bytes would be outside the buffer. So such a line is first copied into this string, and
-  // padded with spaces.
+  // A copy of the current line, padded with spaces. It is used only near the end of `text`:
+  // simdjson reads a few bytes beyond the end of each line, and would otherwise read outside the
+  // buffer.
   std::string padded;
   std::string_view line;
   while (cutter.next(line)) {
@@ -467,8 +470,8 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
     watch.add(out.back());
   }
   // Look for conflicts: two operations of one client that overlap in time or have the same sequence
-  // number. Do this even if the loop has stopped at an invalid line. A conflict would be earlier in
-  // the file, and the first error is the one to report.
+  // number. Do this even if reading has stopped at an invalid line. The user should see the first
+  // error in the file, and a conflict among the lines already read comes before the invalid line.
   if (watch.in_order()) return error.empty();
   const Conflict conflict = find_conflict(out);
   if (conflict.reason.empty()) return error.empty();

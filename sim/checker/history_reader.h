@@ -1,10 +1,12 @@
-// Reads a history from a text, and refuses a history that no client could have written. A history
-// is a recording of what clients requested, and which answers they got (core/client/history.h).
-// Each line of the text describes one operation in JSON.
+// Parses a history file. A history is a recording of what clients requested, and which answers they
+// got (core/client/history.h). Each line describes one operation in JSON.
 //
-// The checker trusts everything that a history says. So this reader never guesses, skips or repairs
-// anything: a field that is missing, unknown or given twice is an error. The reader does not decide
-// whether the counters behaved correctly. That is the task of the checker (sim/checker/checker.h).
+// The checker trusts everything that a history says. So this reader never guesses or repairs
+// anything, and refuses a file that no client could have written. For example, a field that is
+// missing, unknown or given twice is an error.
+//
+// The reader does not decide whether the counters behaved correctly. That is the task of the
+// checker (sim/checker/checker.h).
 #pragma once
 
 #include <string>

@@ -63,8 +63,8 @@ class Picture {
   }
 
  private:
-  // The page draws a line through the operations, in the order in which they took effect. A Step is
-  // one point on this line.
+  // The HTML report shows each operation as a bar, and draws a line through the bars in the order
+  // in which the operations took effect. A Step is one point on this line.
   struct Step {
     size_t index;   // position in the history
     int64_t x;      // the x-coordinate at which the line touches the operation's bar, in pixels
@@ -268,10 +268,11 @@ class Picture {
         escaped(label_of(op)));
   }
 
-  // Draws the line that connects the operations in the order in which they took effect. Each
-  // operation is shown as a bar, and has a dot on this line. The dots are only returned as SVG
-  // code, so that the caller can draw the bars first. The bars then cover the line, which keeps
-  // their labels readable, and the dots are on top.
+  // Draws the line that connects the operations in the order in which they took effect. Returns SVG
+  // code for the dots on this line, one for each operation.
+  //
+  // The caller must draw the operations' bars next, and the dots last. This way, the line does not
+  // cross out the labels on the bars, and the bars do not hide the dots.
   std::string append_path() {
     if (steps_.empty()) return {};
     out_ += "<path class=\"path\" d=\"";

@@ -21,8 +21,8 @@
 
 namespace tally::sim {
 
-// Returns an HTML page that shows `history` and the checker's verdict on it. `title` is a
-// description of the history for people, and may contain any bytes.
+// Returns an HTML page that shows `history` and the checker's verdict on it. `title` appears at the
+// top of the page. The function escapes it, so it may contain any bytes.
 // REQUIRES: check_history returned `result` for the same `history` and `options`.
 std::string check_html(const History& history, const CheckResult& result,
                        const CheckOptions& options, std::string_view title);

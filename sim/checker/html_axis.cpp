@@ -92,10 +92,12 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
     for (const size_t index : ending[i]) {
       const int64_t needed = begin_of(history[index]) + label_width(history[index]);
       places_[i].end = std::max(places_[i].end, needed);
-      // This operation ends at places_[i].time, and its bar must reach the position `needed` so
-      // that its label fits. Other bars that begin at that time must not overlap it, so move them
-      // to the right. Skip this if the operation begins and ends at the same time, because its own
-      // left edge would move too, leaving no room for the label.
+      // This operation's bar extends to the x-coordinate `needed`, to make room for its label. Bars
+      // that begin at the moment when this one ends must not overlap it, so make them begin at
+      // `needed` or further right.
+      //
+      // Skip this if the operation took no time. Its own bar also begins at that moment, so it
+      // would move too, and lose the room for its label.
       if (invoke_of(history[index]) != places_[i].time) {
         places_[i].begin = std::max(places_[i].begin, needed);
       }

@@ -21,9 +21,9 @@ class Axis {
     // Each operation is drawn as a bar. If an operation is invoked at `time`, its bar begins at
     // this x-coordinate, in pixels.
     int64_t begin;
-    // If an operation returns at this time, its bar ends at this x-coordinate, in pixels. It
-    // usually equals `begin`. It lies further right if an operation is invoked and returns at the
-    // same instant, because that bar still needs room for its label.
+    // The x-coordinate, in pixels, at which an operation's bar ends if the operation returns at
+    // `time`. Usually, `end` equals `begin`. But if an operation both starts and returns at `time`,
+    // `end` lies further right, so that the bar has room for its label.
     int64_t end;
   };
 

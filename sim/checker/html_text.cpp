@@ -34,8 +34,8 @@ const char* class_of(const Operation& op) {
 
 int64_t label_width(const Operation& op) {
   const auto length = static_cast<int64_t>(label_of(op).size());
-  // The label of a successful operation contains an arrow. It takes three bytes in UTF-8 but is
-  // only one character wide, so subtract 2.
+  // `length` counts bytes, not characters. The label of a successful operation contains an arrow,
+  // which is one character but three bytes in UTF-8. So subtract 2.
   const int64_t columns = op.status == Operation::Status::kOk ? length - 2 : length;
   return columns * 73 / 10 + 14;
 }

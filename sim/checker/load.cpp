@@ -59,8 +59,8 @@ class NameTable {
   // The slots of the hash table. Each slot holds the number of a counter, or kEmpty. The number of
   // slots is a power of two, and at most half of the slots are in use.
   std::vector<uint32_t> slots_;
-  // For each counter, the position of its first operation in the history. That operation contains
-  // the counter's name, so the hash table need not store a copy of the name.
+  // For each counter, the position of its first operation in the history. The counter's name is
+  // read from that operation when needed, so this class does not have to store a copy.
   std::vector<uint32_t> firsts_;
   // The previous result of number_of(). Neighbouring operations often use the same counter, so
   // number_of() tries this counter first. If the name matches, it need not compute a hash.
@@ -141,10 +141,9 @@ class Loader {
     return true;
   }
 
-  // Records what a rejected increment proves about the counter's value. For example, take "add 5 if
-  // the result is between 0 and 10". This succeeds at any value from -5 to 5. So if it was
-  // rejected, the value was outside this range. If the increment has no bounds of its own, the
-  // limits of a 64-bit integer apply, because an overflow is rejected too.
+  // Records what a rejected increment proves about the counter's value. For example, if "add 5, but
+  // do not exceed 20" was rejected, the counter must have been above 15. Even an increment without
+  // bounds can be rejected, if its result would overflow a 64-bit integer.
   bool load_rejected(uint32_t index) {
     const Operation& op = history_[index];
     const Wide low = std::max<Wide>(Wide{lower_of(op)} - op.delta, kValueMin);

@@ -54,7 +54,8 @@ struct Rejected {
 };
 
 // An increment whose outcome the client never learned. It took effect at some time after `invoke`,
-// or never. It can only have taken effect if the new value was within [lower, upper].
+// or never. `lower` and `upper` are the bounds that the client requested: the increment cannot have
+// taken effect if its result would have been outside them.
 struct Ambiguous {
   int64_t delta;
   int64_t lower;
@@ -93,8 +94,8 @@ enum class Answer : uint8_t {
 struct Explanation {
   std::string text;              // one or more sentences
   std::vector<size_t> culprits;  // positions in the history of the operations that `text` names
-  // True if the operations in `culprits` contradict each other, whatever the other operations did.
-  // CheckResult::culprits_contradict has the exact definition.
+  // True if the operations that the explanation blames (`culprits`) contradict each other, whatever
+  // the other operations did. CheckResult::culprits_contradict has the exact definition.
   bool contradictory = false;
 
   void blame(uint32_t index) { culprits.push_back(index); }

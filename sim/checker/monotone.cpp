@@ -71,8 +71,8 @@ void MonotoneSolver::load_pool() {
                                         : static_cast<uint64_t>(op.delta);
     const uint64_t upper = height(upside_down_ ? op.lower : op.upper);
     const uint64_t lower = height(upside_down_ ? op.upper : op.lower);
-    // Skip an increment that can never have succeeded. Even from the initial value, it would take
-    // the counter above the client's upper bound, and this counter only grows.
+    // Skip an increment that cannot have succeeded because of its upper bound. It would exceed this
+    // bound even at the counter's initial value, and this counter only grows.
     if (upper < initial_ || delta > upper - initial_) continue;
     pool_upper_min_ = std::min(pool_upper_min_, upper);
     pool_upper_max_ = std::max(pool_upper_max_, upper);
@@ -96,9 +96,9 @@ void MonotoneSolver::load_pool() {
 //   values.
 bool MonotoneSolver::sweep() {
   uint64_t at = initial_;
-  // The latest invocation time among the operations visited so far, and the position of that
-  // operation. The loop visits the operations in the order in which they took effect, so none of
-  // the remaining ones may have returned before this time.
+  // Of the operations visited so far, `latest_item` was invoked last, at the time `invoke_max`. The
+  // loop visits the operations in the order in which they took effect. So it is a violation if an
+  // operation that is still to be visited returned before `invoke_max`.
   int64_t invoke_max = kTimeMin;
   uint32_t latest_item = 0;
   for (uint32_t p = 0; p < item_count_; ++p) {
@@ -108,12 +108,12 @@ bool MonotoneSolver::sweep() {
       if (pool_.empty()) return explain_unproduced(p, at);
       gaps_.push_back({.item = p, .from = at, .to = pre(p)});
     }
-    // The loop takes the operations in the order of the counter's values, so `p` must have taken
-    // effect after all those before it. That is impossible if `p` had already returned when one of
-    // them was invoked.
+    // The loop visits the operations sorted by the counter's value, which is the order in which
+    // they must have taken effect. So it is a violation if `op` returned before a previously
+    // visited operation was even invoked.
     //
-    // Several reads of the same value could have taken effect in any order. They are sorted by
-    // invocation time, so they never fail this check because of each other.
+    // Reads of the same value are an exception: they may have taken effect in any order. They cause
+    // no false alarm here, because the loop visits them in the order of their invocation.
     if (op.ret < invoke_max) return explain_order(latest_item, p);
     if (op.invoke > invoke_max) {
       invoke_max = op.invoke;
@@ -138,17 +138,17 @@ bool MonotoneSolver::sweep() {
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
   const bool at_end = gap.item == item_count_;
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
-    // Skip this refused increment. Its refusal proves only that the counter had reached the value
-    // `gap.to` by the time that the increment returned. That is nothing new: `limit` is the
-    // deadline for reaching this value, and the caller has computed it with this refusal in mind.
+    // Skip this refused increment, because it adds no new requirement. Its refusal proves that the
+    // counter had reached `gap.to` by the time of the answer. The caller already requires the
+    // counter to reach `gap.to` by the time `limit`, which is no later than that answer.
     --*next_late;
   }
   while (*next_late > 0 && refusals_[late_[*next_late - 1]].high >= gap.from) {
     const Refusal& refusal = refusals_[late_[--*next_late]];
     // This increment was refused because the counter was too high. That gives a requirement such as
-    // "the counter was at least 5 by time 20". Skip it if stages_ already has a stricter one, such
-    // as "at least 7 by time 10". The counter only grows, so the stricter requirement implies the
-    // other.
+    // "the counter was at least 5 by time 20". Do not add this requirement if stages_ already has a
+    // stricter one, such as "at least 7 by time 10". The counter only grows, so the stricter
+    // requirement implies the weaker one.
     if (refusal.ret >= limit && !stages_.empty()) continue;
     limit = refusal.ret;
     stages_.push_back({.from = gap.from,
@@ -159,12 +159,12 @@ void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) 
   }
 }
 
-// Fills stages_ with the rises of the counter that unanswered increments must explain. For example,
-// one operation leaves the value 5, and the next one finds 8. An increment that is refused because
-// the counter is too high can also reveal a rise.
+// Fills stages_ with the rises of the counter that no successful operation explains. For example,
+// one operation leaves the value 5, and the next one finds 8. A refused increment can also reveal a
+// rise, by showing that the counter had become too high for it.
 //
-// Each rise must be complete by a certain time, which depends on all later operations. So the
-// function works from the last rise to the first.
+// Each rise gets a deadline: it must be complete before any operation that comes after it returns.
+// To compute these deadlines, the function works from the last rise to the first.
 Answer MonotoneSolver::plan_stages() {
   size_t next_late = late_.size();
   const uint64_t top = height_after(item_count_);
@@ -203,10 +203,11 @@ Answer MonotoneSolver::plan_stages() {
   return check_bounds();
 }
 
-// An increment can have a lower and an upper bound for the counter's new value. This algorithm
-// handles only simple bounds. Returns kOk if both of these are true for the unanswered increments:
-// - No lower bound could have caused an increment to be rejected.
-// - The same holds for the upper bounds, or they are all equal.
+// Checks that the bounds of the unanswered increments are simple enough for this algorithm. A bound
+// is a limit for the counter's new value, as in "add 1, but not above 10". Returns kOk if both of
+// these are true:
+// - No lower bound could have caused a rejection.
+// - No upper bound could have caused a rejection, or all upper bounds are equal.
 //
 // Otherwise returns kNotApplicable, and the slower search in search.h must judge the counter.
 Answer MonotoneSolver::check_bounds() const {
@@ -221,9 +222,9 @@ Answer MonotoneSolver::check_bounds() const {
 // no choice works, or if the search reaches its limit on work or memory, writes the reason to why_.
 Answer MonotoneSolver::fill() {
   if (stages_.empty()) return Answer::kOk;
-  // Look for a simple violation first: the counter has jumped higher than any unanswered increment
-  // may take it. For example, if each of them says "add 1, but not above 10", they cannot explain a
-  // jump from 5 to 12.
+  // Look for a simple violation first: the counter has jumped to a value above the upper bounds of
+  // all unanswered increments. For example, increments that say "add 1, but not above 10" cannot
+  // explain a jump from 5 to 12.
   for (const Stage& stage : stages_) {
     if (!pool_.empty() && stage.is_exact() && stage.low > pool_upper_max_) {
       explain_bounds(stage);
@@ -237,8 +238,9 @@ Answer MonotoneSolver::fill() {
   return answer;
 }
 
-// Each element of `stages` is a rise of the counter that no successful operation has caused. This
-// function chooses unanswered increments that add up to each rise. It uses one of two algorithms:
+// Explains the rises of the counter that no successful operation has caused. For each rise in
+// `stages`, chooses increments with an unknown outcome that add up to it. There are two algorithms
+// for this:
 // - fill_chain() is fast, but needs deltas that divide one another, such as 1, 10 and 100.
 // - fill_any() accepts any deltas, but needs the exact size of each rise.
 //
@@ -253,9 +255,9 @@ Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& bud
   return fill_any(stages, pool_, budget, filling, failure);
 }
 
-// Appends the operations to `order`, in a sequence that fits all their answers. It is built in
-// three steps:
-// 1. Sort the successful operations by the counter's value.
+// Appends the counter's operations to `order`, in a sequence that explains all the answers to the
+// clients. The sequence is built in three steps:
+// 1. Sort the successful operations by the value that they returned.
 // 2. Wherever the value jumps, insert the unanswered increments that make up the difference.
 // 3. Insert each refused increment at a point where it would have taken the counter out of bounds.
 void MonotoneSolver::write(Linearization& order) const {

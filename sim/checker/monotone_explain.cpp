@@ -77,9 +77,10 @@ bool MonotoneSolver::explain_never_reached(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(item(p).index);
-  // Do the refused increment and operation `p` prove the violation on their own? They do if the
-  // counter started at refusal.low or above. It was then never too low for the increment, so the
-  // refusal must mean that it was too high. Otherwise, the proof needs further operations.
+  // The refused increment returned before operation `p` began, yet the counter could become too
+  // high for it only after `p`. This is a contradiction, unless the increment was refused because
+  // the counter was too low. That is impossible if the counter started at refusal.low or above.
+  // With a lower start, these two operations alone prove nothing.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
@@ -88,12 +89,11 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   return false;
 }
 
-// Explains a violation in which an increment was refused although the counter was already high
-// enough for it. For example, an increment by 1 with the lower bound 5 was refused after a read had
-// returned 7.
+// Explains a violation in which an increment was wrongly refused because of its lower bound. For
+// example, "add 1 if the result is at least 5" was refused after a read had returned 7.
 //
-// `below` is the number of successful operations that left the counter too low. So item(below) is
-// the first one that left it high enough.
+// `below` is the number of successful operations after which the counter was still too low for this
+// increment. So item(below) is the first operation after which it was high enough.
 void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
   why_.blame(refusal.index);
   std::string proof;
@@ -119,9 +119,10 @@ void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below)
       proof.empty() ? "it must have been" : proof);
 }
 
-// Returns the part of an error message that says how we know that the counter reached the value
-// stage.low. For example, if an increment is refused only when the counter is above 9, the text may
-// be "client 3 seq 7 (...) was refused, so the value had passed 9 by then".
+// Returns the evidence that the counter reached the value stage.low, as text for an error message.
+// For example, suppose that this value is 10, and that an increment was refused which is allowed at
+// values up to 9. The text is then "client 3 seq 7 (...) was refused, so the value had passed 9 by
+// then".
 std::string MonotoneSolver::explain_goal(const Stage& stage) {
   if (stage.is_exact() && stage.item < item_count_) {
     why_.blame(item(stage.item).index);
@@ -145,9 +146,9 @@ std::string MonotoneSolver::explain_from(const Stage& stage) {
   return words(item(stage.item - 1).index);
 }
 
-// `stage` describes a rise of the counter. Returns the deadline of this rise as text for an error
-// message, such as " before client 3 seq 7 (...) returned", with the leading space. Returns an
-// empty string if there is no deadline.
+// Returns the part of an error message that says by when the counter must have reached the value in
+// `stage`. An example is " before client 3 seq 7 (...) returned", with the leading space. Returns
+// an empty string if there is no such deadline.
 std::string MonotoneSolver::explain_limit(const Stage& stage) {
   if (stage.limit == kTimeMax) return {};
   for (uint32_t p = stage.item; p < item_count_; ++p) {
@@ -163,13 +164,13 @@ std::string MonotoneSolver::explain_limit(const Stage& stage) {
   return fmt::format(" by time {}", stage.limit);
 }
 
-// Returns the first stage that the message about a violation has to mention. Each stage is a rise
-// of the counter that unanswered increments must account for.
+// Returns the first element of stages_ that the message about a violation must mention. Each stage
+// is a rise of the counter, and the violation is that no choice of increments explains all rises.
 //
-// Often the last few stages are impossible on their own, so the message can omit the earlier ones.
-// The function tests the last 1, 2, 4, ... stages up to `last`, until they prove impossible. It
-// returns 0 if these quick tests prove nothing.
-// REQUIRES: the stages from 0 to `last` cannot be satisfied together.
+// Often the last few rises are enough to show this, so the message can omit the earlier ones. The
+// function therefore tests the last 1, 2, 4, ... stages, ending at `last`. It returns 0 if none of
+// these quick tests shows a violation.
+// REQUIRES: stages 0 to `last` cannot all be explained.
 uint32_t MonotoneSolver::first_stage_to_fail(uint32_t last) const {
   CheckOptions options;
   options.budget = 20'000;
@@ -226,9 +227,9 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
       value_at(stages_[first].from), unanswered);
 }
 
-// Writes the error text for a jump in the counter's value that goes beyond the bounds of all
-// unanswered increments. For example, the counter jumped to 12, but none of these increments may
-// raise it above 10.
+// Writes the error text for a counter that has risen higher than the increments' upper bounds
+// allow. For example, the counter rose to 12, and only increments with an unknown outcome could
+// have caused this. But each of them says "do not exceed 10".
 void MonotoneSolver::explain_bounds(const Stage& stage) {
   const std::string goal = explain_goal(stage);
   const std::string from = explain_from(stage);

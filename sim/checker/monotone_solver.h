@@ -19,17 +19,19 @@ namespace tally::sim::checker {
 
 inline constexpr uint64_t kHeightMax = ~uint64_t{0};
 
-// An increment that the server refused, because the new value would have been out of bounds. The
-// refusal shows that the counter was not between `low` and `high`. For example, if the new value
-// must be from 11 to 20, an increment by 1 is refused only if the old value is not from 10 to 19.
+// An increment that the server refused, because the new value would have been out of bounds. It
+// would have succeeded at any counter value from `low` to `high`, so the counter must have been
+// outside this range. For example, for "add 1, if the result is from 11 to 20", `low` is 10 and
+// `high` is 19.
 //
 // `low` and `high` are stored as unsigned numbers (see MonotoneSolver::height()).
 struct Refusal {
-  // Why the increment was refused. Its bounds allow it only while the counter is between `low` and
+  // Why the increment was refused. It can succeed only while the counter is between `low` and
   // `high`, both inclusive.
   // - kEarly: the counter was still below `low`.
   // - kLate: the counter was already above `high`.
-  // - kFree: the counter can never be in this range, so the increment would be refused at any time.
+  // - kFree: the increment would be refused at any time, because the range is empty or the counter
+  //   started above it.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
   uint64_t low;
   uint64_t high;
@@ -73,10 +75,10 @@ class MonotoneSolver {
   }
 
  private:
-  // Converts a value of the counter into an unsigned number, called its height. For a growing
-  // counter, greater values have greater heights. For a falling counter, the order is reversed.
-  // Heights therefore never decrease over time, and one algorithm can handle both kinds of
-  // counters.
+  // Converts a value of the counter into an unsigned number, called its height. If the counter only
+  // ever grows, greater values get greater heights. If it only ever falls, smaller values get
+  // greater heights. Either way, the height never decreases over time, so one algorithm can handle
+  // both kinds of counter.
   uint64_t height(int64_t value) const {
     const uint64_t up = static_cast<uint64_t>(value) ^ (uint64_t{1} << 63);
     return upside_down_ ? ~up : up;
@@ -89,8 +91,9 @@ class MonotoneSolver {
   const Completed& item(uint32_t p) const { return ops_.completed[keys_[p].slot]; }
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(item(p).post); }
-  // Returns the counter's value after the first `count` successful operations, converted to an
-  // unsigned number by height(). If `count` is 0, this is the initial value.
+  // Returns the counter's value after the first `count` successful operations have taken effect, or
+  // its initial value if `count` is 0. The result is a "height": the value converted to an unsigned
+  // number that only grows, even if the counter falls.
   uint64_t height_after(uint32_t count) const { return count == 0 ? initial_ : post(count - 1); }
   std::string words(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return upside_down_ ? "falls" : "grows"; }
@@ -136,14 +139,14 @@ class MonotoneSolver {
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // The smallest and the greatest upper bound of the unanswered increments in pool_, converted to
-  // unsigned numbers by height(). If the two differ, this solver may have to leave the history to
-  // the slower search in search.h.
+  // Each increment in pool_ has an upper bound for the counter's value. These are the lowest and
+  // the highest of those bounds, converted by height(). If the bounds are not all equal, this fast
+  // solver may be unable to judge the history. The slower search in search.h then takes over.
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
-  // An increment can have a lower bound, and is refused if the new value would be below it. True if
-  // this cannot happen to any of the unanswered increments in pool_: even the counter's initial
-  // value is high enough for them, and the counter only grows.
+  // True if the solver can ignore the lower bounds of the increments in pool_. This is the case if
+  // each increment would meet its lower bound even at the counter's initial value. The counter only
+  // grows, so the increment would also meet that bound at any later time.
   bool pool_lower_harmless_ = true;
   std::vector<Gap> gaps_;
   std::vector<Refusal> refusals_;
@@ -152,11 +155,11 @@ class MonotoneSolver {
   // above 7. The elements are positions in refusals_, sorted by this threshold (Refusal::high).
   std::vector<uint32_t> late_;
   // deadlines_[p] is the time by which the first p successful operations must have taken effect.
-  // The vector is empty if no increment was refused.
-  //
   // For example, the first 3 operations raise the counter to 5, and a read returns 7 at time 100.
-  // The read must come after them, so deadlines_[3] is at most 100. An increment that was refused
-  // because the counter was above 7 sets a deadline in the same way. The earliest deadline counts.
+  // The counter only grows, so the read came after them, and deadlines_[3] is at most 100.
+  //
+  // A refused increment sets a deadline in the same way, if it shows that the counter was already
+  // above 5. If no increment was refused, the vector is not needed and stays empty.
   std::vector<int64_t> deadlines_;
   std::vector<Stage> stages_;
   Filling filling_;

@@ -1,8 +1,9 @@
-// Handles the increments that the server refused, for a counter that only grows or only falls. A
-// refusal says something about the counter's value: if an increment by 1 with the upper bound 10 is
-// refused, the value was at least 10. This file draws such conclusions, and finds a place for each
-// refused increment in the order in which the operations took effect. The comment at the top of
-// monotone.cpp explains the method.
+// Works out when each refused increment can have been executed, for a counter that only grows or
+// only falls. A refusal says something about the counter's value. For example, if an increment by 1
+// with the upper bound 10 is refused, the value was already at least 10. So the refusal must come
+// after the operations that raised the counter to 10.
+//
+// The comment at the top of monotone.cpp explains the method.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -11,9 +12,10 @@
 
 namespace tally::sim::checker {
 
-// Finds the first successful operation that left the counter at `h` or above. Returns its index for
-// item(), or item_count_ if there is none.
-// REQUIRES: `h` is a counter value in the unsigned form that height() returns.
+// Finds the first successful operation that left the counter at `h` or above. Returns its position
+// among the successful operations, which are sorted by value. Returns item_count_ if there is no
+// such operation.
+// REQUIRES: `h` is a counter value that has been converted with height().
 uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   uint32_t low = 0;
   uint32_t high = item_count_;
@@ -28,12 +30,12 @@ uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   return low;
 }
 
-// Fills refusals_, and guesses why each increment was refused: because the counter was too low, or
-// because it was too high. The guess is "too low" if the counter's initial value was too low for
-// the increment. settle_refusals() corrects wrong guesses later.
+// Fills refusals_, and guesses for each refused increment whether the counter was still too low or
+// already too high. If the counter started too low, the guess is that it was still too low.
+// settle_refusals() corrects wrong guesses later.
 //
-// If the counter can never have been too low or too high, the refusal is a violation. The function
-// then writes an explanation and returns false.
+// If an increment would have succeeded at every value that the counter can reach, its refusal is a
+// violation. The function then writes an explanation and returns false.
 bool MonotoneSolver::classify_refusals() {
   refusals_.reserve(ops_.rejected.size());
   for (const Rejected& op : ops_.rejected) {
@@ -57,11 +59,13 @@ bool MonotoneSolver::classify_refusals() {
 }
 
 // Fills deadlines_ with the times by which the successful operations must have taken effect.
-// Refused increments can set such deadlines. For example, an increment by 1 with the upper bound 6
-// is refused at time 100. So the counter was above 5, and the increment from 5 to 6 must have taken
-// effect by time 100. The function collects these refusals in late_.
+// Returns false and explains the violation if an operation was invoked after its deadline.
 //
-// Returns false and explains the violation if an operation was invoked only after its deadline.
+// A refused increment can set a deadline. For example, a client learns at time 100 that "add 1, but
+// not above 6" was refused. So the counter had already reached 6, and the increment from 5 to 6 has
+// the deadline 100.
+//
+// Also fills late_ with the increments that were refused because the counter was too high.
 bool MonotoneSolver::compute_deadlines() {
   late_.clear();
   for (uint32_t r = 0; r < refusals_.size(); ++r) {
@@ -78,10 +82,10 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_.size();
-  // An increment that was refused for exceeding its bound shows how high the counter already was.
-  // This function looks for refusals that prove that the counter was above `h`. It lowers
-  // `deadline`, the time by which the counter must have passed `h`, to the earliest time at which
-  // one of them returned.
+  // Lowers `deadline` to the earliest time by which the counter is known to have been above `h`.
+  // The evidence comes from refused increments. For example, if "add 1, but do not exceed 10" was
+  // refused by time 100, the counter had reached 10 by then. So for any `h` below 10, the deadline
+  // is at most 100.
   auto take_thresholds_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_[--next]];
@@ -95,25 +99,29 @@ bool MonotoneSolver::compute_deadlines() {
   deadlines_[item_count_] = deadline;
   for (uint32_t p = item_count_; p-- > 0;) {
     // A refused increment can set a deadline for operation `p`. Suppose that `p` found the counter
-    // at 5, and "add 1, up to at most 10" was refused by time 100. The counter must then have
-    // reached 10. It only grows, so `p` must have taken effect by time 100.
+    // at 5, and that "add 1, but do not exceed 10" was refused at time 100. So the counter had
+    // reached 10 by then. A counter that only grows is at 5 before it is at 10, so `p` must have
+    // taken effect by time 100.
     take_thresholds_above(pre(p));
     if (item(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
     deadline = std::min(deadline, item(p).ret);
-    // Refused increments can also set a deadline for the operations before `p`. Suppose that these
-    // operations left the counter at 5, and a refusal at time 100 proves that it was above 5. Then
-    // they must have taken effect by time 100. The check for `p` above can miss this refusal,
-    // because increments without an answer may have raised the counter further before `p`.
+    // Compute the deadline for the operations before operation `p`. Suppose that they left the
+    // counter at 5, and an increment refused by time 100 proves that the counter had reached 7.
+    // Then they must have taken effect by time 100.
+    //
+    // This needs a second look at the refusals, because unanswered increments may have raised the
+    // counter further before `p`, say to 9. The first look, for `p` itself, then covered only
+    // refusals that prove a value above 9.
     take_thresholds_above(height_after(p));
     deadlines_[p] = deadline;
   }
   return true;
 }
 
-// An increment is refused if its result would be outside its bounds. For each refused increment,
-// this function decides whether the counter was still too low (kEarly) or already too high (kLate).
-// Returns kViolation if neither reason fits the other operations. Returns kNotApplicable if the
-// case is too hard for this fast algorithm. The search in search.h must then decide.
+// Decides why each refused increment was outside its bounds. A growing counter was either still too
+// low (kEarly) or already too high (kLate). Returns kViolation if both reasons contradict the
+// answers to the other operations. Returns kNotApplicable if the case is too hard for this fast
+// algorithm. The slower search in search.h must then decide.
 Answer MonotoneSolver::settle_refusals() {
   if (refusals_.empty()) return Answer::kOk;
   for (;;) {
@@ -158,9 +166,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // `reached` is the operation that made the counter too high for the refused increment. Such an
-    // operation always exists, unless fill() has a bug. Skipping the increment is safe even then:
-    // if the resulting order of operations is wrong, verify_linearization() rejects it later.
+    // `reached` is the operation that made the counter too high for the refused increment. It can
+    // be missing only if fill() has a bug. There is no need to report such a bug here: if it leads
+    // to a wrong order of operations, verify_linearization() rejects that order later.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);
@@ -170,9 +178,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
     if (p > 0 && item(p - 1).index == base[i]) points[i] = std::min(points[i], item(--p).ret);
     if (i + 1 < base.size()) points[i] = std::min(points[i], points[i + 1]);
   }
-  // The moment at which a refused increment is placed in the linearization. `behind` breaks ties:
-  // if it is true, the increment comes after the other operations at this moment, and otherwise
-  // before them.
+  // Says where a refused increment goes in the final order of the operations: at the moment `time`.
+  // If other operations have the same moment, the increment comes after them if `behind` is true,
+  // and otherwise before them.
   struct Place {
     int64_t time;
     uint32_t index;

@@ -44,13 +44,13 @@
 namespace tally::sim::checker {
 namespace {
 
-// The beam search keeps only the most promising states after each step. This is how many it keeps
-// at first for a history in which every increment was answered. Such a history has few possible
-// orders, so two states are usually enough. If the search gets stuck, it tries again with more.
+// How many states the beam search keeps after each step, if every increment in the history got an
+// answer. Such a history has few possible orders, so the two most promising states are usually
+// enough. If the search gets stuck, it tries again with more.
 constexpr size_t kWidthMinCertain = 2;
-// The search for a valid order of the operations first keeps only the most promising states after
-// each step (beam search). This is the most that it may keep. If it gets stuck even with this many,
-// an exhaustive search takes over.
+// The maximum number of states that the beam search keeps after each step. The beam search is the
+// quick way to look for a valid order of the operations: it follows only the most promising states.
+// If it gets stuck even with this many states, an exhaustive search takes over.
 constexpr size_t kWidthMax = size_t{1} << 14;
 constexpr size_t kSnapshotCountMax = 256;
 // Each time that the exhaustive search has processed this many states, it calls tidy_up() to report
@@ -69,8 +69,8 @@ enum class PassEnd : uint8_t { kFound, kProvenEmpty, kLost, kBudget };
 // call of run().
 class Search {
  public:
-  // If the search finds no linearization, it writes the reason to `why`. `why` may be null if the
-  // caller needs no explanation.
+  // Prepares a search for a linearization of `ops`. If run() finds none, it writes the reason to
+  // `why`. Pass null for `why` if no explanation is needed.
   Search(const CounterOps& ops, size_t beam_width, Budget& budget, Explanation* why)
       : input_(ops),
         beam_width_(beam_width),
@@ -82,8 +82,8 @@ class Search {
         space_(ops, budget) {}
 
   Answer run(Linearization& order) {
-    // If no client got an answer, no answer can be wrong. Add nothing to `order`: it is then valid
-    // to assume that no operation took effect.
+    // If no client got an answer, no answer can be wrong. We may then assume that no operation took
+    // effect, so there is nothing to add to `order`.
     if (space_.ops().empty()) return Answer::kOk;
     const size_t order_begin = order.size();
     space_.make_start(final_);
@@ -93,9 +93,9 @@ class Search {
     }
     space_.write_trail(final_.states[0].trail, order);
     forget_trails(final_);
-    // A fast search that skips unpromising states (beam search) runs first. If it cannot decide, an
-    // exhaustive search follows. Together, they may visit only a limited number of states, so
-    // reserve a quarter of these for the exhaustive search.
+    // First run a fast search that skips unpromising states (beam search). If it cannot decide, run
+    // an exhaustive search. The two searches share one budget of steps, so reserve a quarter of the
+    // remaining budget for the exhaustive search.
     const uint64_t rest = budget_.states_left() / 4;
     budget_.set_aside(rest);
     PassEnd end = run_beams(order);
@@ -114,17 +114,18 @@ class Search {
   }
 
  private:
-  // A point to which the search can return when it gets stuck. `layer` holds the states that it had
-  // reached after `depth` steps. `complete` is true if these are all possible states, because the
-  // search had not yet skipped any to save time.
+  // A saved copy of the progress of the search for a valid order of the operations. If the search
+  // gets stuck, it can go back to such a copy. `layer` holds the states reached after `depth`
+  // steps. `complete` is true if `layer` holds every state that is possible at that depth, and
+  // false if some may have been skipped to save time.
   struct Snapshot {
     Layer layer;
     size_t depth;
     bool complete;
   };
 
-  // Each state has a trail, which lists the operations that led to it. This function frees the
-  // trails. The states in `layer` remain usable, and continue with empty trails.
+  // Frees all trails. A trail lists the operations that led to a state of the search. The states in
+  // `layer` remain usable, and continue with empty trails.
   // REQUIRES: the caller has already saved the operations that led to these states.
   void forget_trails(Layer& layer) {
     space_.reset_trails();
@@ -133,19 +134,19 @@ class Search {
 
   bool spend(uint64_t state_count = 1) { return budget_.spend(state_count); }
 
-  // Estimates the work of trying combinations of unanswered increments in `state`, so that it can
-  // be counted against the search's limit on work. It can be a lot of work, because the search
-  // pairs every operation that could come next with every group of equal increments.
+  // Estimates the cost of trying combinations of increments with an unknown outcome in `state`. The
+  // caller counts this cost towards the search's limit on steps. The cost can be high, because
+  // every operation that could come next is tried with every kind of increment.
   uint64_t several_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
-  // Makes the current state the new starting point of the search, and appends the operations that
-  // led to it to `order`. The search will never backtrack beyond this state, so the saved copies of
-  // earlier states (snapshots_) are deleted.
-  // REQUIRES: layer_ has exactly one state, and every valid order of the operations goes through
-  // it.
+  // Commits the search to its current state, so that it never backtracks beyond this point. Appends
+  // the operations that led here to `order`, and deletes the earlier states that were saved for
+  // backtracking.
+  // REQUIRES: layer_ holds exactly one state, and every valid order of the operations passes
+  // through that state.
   void make_final(size_t depth, Linearization& order) {
     space_.copy(layer_, final_);
     if (space_.is_full()) return;
@@ -156,9 +157,9 @@ class Search {
     while (!snapshots_.empty()) drop_last_snapshot();
   }
 
-  // Reports progress, and frees memory if necessary. The search remembers the order of operations
-  // for every possibility that it tries. When this takes much memory, the function deletes the
-  // orders that the search has abandoned.
+  // Reports progress, and frees memory if necessary. For each state that the search reaches, it
+  // records which operations led there. When these records take much memory, the function deletes
+  // those that only abandoned states need.
   void tidy_up() {
     budget_.settled(layer_.states[0].next - layer_.states[0].pending_count);
     if (!space_.trails_are_many()) return;
@@ -170,8 +171,8 @@ class Search {
   // Returns true if one of the search's current states (layer_) has put all answered operations
   // into a valid order. In that case, also appends this order to `order`.
   //
-  // This is also called when the exhaustive search has to give up, in case its very last step has
-  // found a solution.
+  // Before the exhaustive search gives up, it calls this function to check whether its very last
+  // step has found a solution.
   bool is_found(Linearization& order) const {
     for (const State& state : layer_.states) {
       if (!space_.is_done(state)) continue;
@@ -181,16 +182,16 @@ class Search {
     return false;
   }
 
-  // Runs the beam search. It builds possible orders of the operations step by step, and keeps only
-  // the most promising ones after each step. Whenever it gets stuck, it goes back and tries again,
-  // keeping more of them. It ends when it finds a linearization, proves that there is none, or
-  // gives up.
+  // Runs the beam search, which builds possible orders of the operations step by step. After each
+  // step, only the most promising orders are kept. Whenever the search gets stuck, it goes back and
+  // tries again, keeping more orders than before. The search ends when it finds a valid order,
+  // proves that there is none, or gives up.
   PassEnd run_beams(Linearization& order) {
     space_.copy(final_, layer_);
     size_t depth = 0;
-    // The greatest depth at which the search has got stuck so far. After getting stuck, the search
-    // goes back and follows more alternatives at once, which is slow. Once it is past this depth,
-    // it returns to the normal number of alternatives.
+    // The furthest step at which the search has got stuck so far. After getting stuck, the search
+    // goes back and tries again, keeping more states after each step. That is slow, so it returns
+    // to the normal number of states once it has passed trouble_depth.
     size_t trouble_depth = 0;
     size_t attempt_count = 0;
     bool complete = !space_.has_ambiguous();
@@ -243,9 +244,9 @@ class Search {
     thin_out_snapshots();
   }
 
-  // Saves memory by deleting every second snapshot in the older half of the list. The search
-  // returns to a snapshot when it gets stuck, but it rarely goes back far, so a few old snapshots
-  // are enough.
+  // Saves memory by deleting every second snapshot in the older half of snapshots_. The search
+  // saves its position in these snapshots, so that it can go back when it gets stuck. It rarely
+  // goes back far, so a few old snapshots are enough.
   void thin_out_snapshots() {
     if (snapshots_.empty()) return;
     size_t kept = 1;
@@ -261,9 +262,11 @@ class Search {
   }
 
   // Takes the search back by at least `distance` steps after it has got stuck. The search saves its
-  // position now and then in snapshots_, and this function restores the newest copy that is old
-  // enough. Without such a copy, it goes back as far as possible, to final_. `*depth` and
-  // `*complete` get their values from that point, too.
+  // position now and then in snapshots_, and this function restores the newest snapshot that is old
+  // enough. If there is none, it restores the earliest position that is still stored (final_).
+  //
+  // Sets `*depth` and `*complete` to the values that they had at the restored position (see
+  // Snapshot).
   void go_back(size_t distance, size_t* depth, bool* complete) {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
@@ -274,12 +277,13 @@ class Search {
     *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
   }
 
-  // Advances the search for a valid order of the operations by one step: computes next_layer_ from
-  // layer_. Returns false if the checker has reached its limit of work or memory.
+  // Advances the search for a valid order of the operations by one step: computes the next states
+  // (next_layer_) from the current ones (layer_). Returns false if the checker has reached its
+  // limit of work or memory.
   //
-  // A counter's value can sometimes be explained only by combining several increments whose outcome
-  // is unknown. Trying such combinations is slow. If `several` is true, the function always tries
-  // them. Otherwise it tries them only when it is stuck.
+  // `several` says when to try combining several unanswered increments: always if true, and only
+  // when the search is stuck if false. Such combinations are slow to try, but some values of the
+  // counter have no other explanation.
   bool expand_beam(size_t width, bool several) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -290,8 +294,9 @@ class Search {
     const size_t state_count = layer_.states.size();
     const uint32_t spent_cap = spent_cap_of(next_layer_, width);
     for (size_t s = 0; s < layer_.states.size(); ++s) {
-      // This loop can append new states to layer_, through expand_directed(). The previous loop has
-      // called expand_completed() only for the original states, so call it for the new ones here.
+      // Every state in layer_ needs a call to expand_completed(). The previous loop has made these
+      // calls for the original states. But expand_directed() below can append new states to layer_,
+      // so make the calls for those here.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
       if (layer_.states[s].spent_count >= spent_cap) continue;
       if (several && !spend(several_cost(layer_.states[s]))) return false;
@@ -305,10 +310,11 @@ class Search {
     return true;
   }
 
-  // Returns the highest cost at which a new search state is still worth creating. A state's cost is
-  // the number of unanswered increments that it assumes to have taken effect. The search keeps only
-  // the `width` cheapest states in `layer`. For example, if `width` is 3 and the costs are 0, 1, 2
+  // Returns the cost that a new search state must stay below, because the search keeps only the
+  // `width` cheapest states in `layer`. For example, if `width` is 3 and the states cost 0, 1, 2
   // and 5, the result is 2. There is no limit while `layer` has fewer than `width` states.
+  //
+  // A state's cost is the number of unanswered increments that it assumes to have taken effect.
   uint32_t spent_cap_of(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
     spent_counts_.clear();
@@ -318,9 +324,9 @@ class Search {
     return *last;
   }
 
-  // Runs the exhaustive search, which tries every possible next operation at every step. It does
-  // not start at the beginning of the history, but at final_. That is a point which every valid
-  // order of the operations is already known to pass through.
+  // Runs the exhaustive search, which tries every possible next operation at every step. It skips
+  // the first part of the history, for which the order of the operations is already settled. final_
+  // holds the state after that part, and the search continues from there.
   PassEnd run_exact(Linearization& order) {
     while (!snapshots_.empty()) drop_last_snapshot();
     space_.free(layer_);
@@ -352,9 +358,10 @@ class Search {
     return PassEnd::kProvenEmpty;
   }
 
-  // Returns the current search state that has come furthest through the history. Progress is
-  // measured by State::limit, the earliest return time of the operations that the state has yet to
-  // apply. If the search fails, the message to the user describes this state.
+  // Of the states that the search is following, returns the one that has come furthest through the
+  // history. For example, a state that has applied all operations that returned before time 100 is
+  // further than one that is stuck at time 80. State::limit holds this time. If the search fails,
+  // the message to the user describes this state.
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {
@@ -381,12 +388,12 @@ class Search {
     return rest;
   }
 
-  // Returns a few operations that contradict each other, to explain a violation to the user.
-  // Returns an empty list if none are found. The operations in `beginning` are ignored, because
-  // they already have a valid order.
+  // Explains a violation by returning a few operations that contradict each other. Returns an empty
+  // list if none are found. `beginning` is the first part of the history, which already has a valid
+  // order, so its operations are ignored.
   //
-  // The function first examines the history only up to the time at which the search for a valid
-  // order failed. If this reveals no contradiction, it includes later operations.
+  // At first, the function examines the history only up to the time at which the checker got stuck.
+  // If this reveals no contradiction, it includes later operations.
   std::vector<uint32_t> find_contradiction_behind(const Linearization& beginning) const {
     const CounterOps rest = ops_from_final(beginning);
     const State& state = furthest();
@@ -473,18 +480,19 @@ class Search {
   const CounterOps& input_;
   const size_t beam_width_;
   const size_t width_min_;
-  // The number of steps between two saved copies of the search's states. If the search gets stuck,
-  // it can continue from such a copy instead of starting again.
+  // The search for a valid order of the operations saves a copy of its progress once in this many
+  // steps. If it gets stuck, it can continue from such a copy instead of starting again.
   const size_t snapshot_distance_;
-  // How many steps the search for a valid order of the operations undoes when it reaches a dead
-  // end. The number doubles each time that the search gets stuck at the same point again.
+  // The minimum number of steps that the search goes back when it reaches a dead end. If it gets
+  // stuck again before it has passed that point, it goes back twice as far, then four times as far,
+  // and so on.
   const size_t back_min_;
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
-  // Holds a single state: the earliest one to which the search can still go back. Every valid order
-  // of the operations is known to go through this state, so the operations before it have already
-  // been written to the result.
+  // Holds a single state: the earliest one to which the search can still backtrack. The search has
+  // ruled out every alternative to this state. The operations that led to it are therefore final,
+  // and have already been written to the result.
   Layer final_;
   size_t final_depth_ = 0;
   Layer layer_;

@@ -6,17 +6,17 @@
 namespace tally::sim {
 namespace {
 
-// Limits how many operations are drawn in the diagram of a history. With a violation, at most
-// kShownMax are drawn. Without one, the limit is 2 * kShownMax, of which at most kShownMax are
-// operations that took effect.
+// Limits how many operations are drawn in the picture of a history. The picture of a violation
+// shows at most kShownMax operations. Any other picture shows at most kShownMax operations that
+// took effect. It may add operations that had no effect, up to a total of 2 * kShownMax.
 constexpr size_t kShownMax = 300;
 // Limits the size of the picture of a history that is not linearizable. Around each operation that
 // is involved in the violation, at most this many earlier and this many later operations are drawn.
 constexpr size_t kAroundMax = 40;
 
 // Chooses which operations to draw for a history without a violation. The picture shows the
-// beginning of the history: the first kShownMax operations that took effect, and any operations
-// from the same period that had no effect.
+// beginning of the history, up to the first kShownMax operations that took effect. Operations in
+// that part of the history that had no effect are drawn too.
 void choose_from_start(const History& history, const CheckResult& result,
                        const std::vector<size_t>& by_invoke, Segment& segment) {
   std::vector<bool> effective(history.size(), false);

@@ -23,9 +23,9 @@ bool key_before(const SortKey& a, const SortKey& b) {
   return a.slot < b.slot;
 }
 
-// Performs one pass of a radix sort: copies the keys from `from` to `to`, sorted by one digit of
-// `pre - low`. The digit is kDigitBits bits wide and begins at bit `shift`. Keys with equal digits
-// keep their order.
+// Performs one pass of a radix sort: copies the keys from `from` to `to`, sorted by one digit. The
+// digit is taken from `key.pre - low`, where `low` is the smallest `pre` of all keys. It is
+// kDigitBits bits wide and begins at bit `shift`. Keys with equal digits keep their order.
 void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint64_t low,
                 uint32_t shift) {
   std::array<uint32_t, kDigitCount> cursors{};
@@ -46,10 +46,13 @@ void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint
 // before increments. Takes linear time.
 // REQUIRES: all values of `pre` lie between `low` and `high`.
 void radix_sort(std::vector<SortKey>& keys, uint64_t low, uint64_t high) {
-  // A radix sort begins with the least important criterion, so first move the reads before the
-  // increments. Then sort by the counter's value `pre`, one digit per pass, beginning with the
-  // lowest digit. Subtracting `low` from each value leaves fewer digits to sort. Keys with equal
-  // digits keep their order, so no pass undoes the earlier ones.
+  // The main sort criterion is the counter's value `pre`. For equal values, reads come before
+  // increments. A radix sort handles the least important criterion first, so:
+  // 1. Move the reads before the increments.
+  // 2. Sort by `pre`, one digit per pass, beginning with the lowest digit. To have fewer digits to
+  //    sort, subtract the lowest value, `low`.
+  //
+  // Keys with equal digits keep their order, so no pass undoes the earlier ones.
   std::vector<SortKey> other(keys.size());
   size_t get_count = 0;
   for (const SortKey& key : keys) get_count += key.is_increment == 0;

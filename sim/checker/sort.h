@@ -21,17 +21,18 @@ struct SortKey {
 };
 
 // Sorts the successful operations by the counter value that each one started from, and writes the
-// result to `keys`. For example: a read of 5, an increment from 5 to 7, a read of 7. Reads of the
-// same value are sorted by invocation time.
+// result to `keys`. An example of this order is: a read of 5, an increment from 5 to 7, a read of
+// 7. Reads of the same value are sorted by invocation time. Set `upside_down` for a falling
+// counter, to put the highest value first.
 //
-// Set `upside_down` for a falling counter, to put the highest value first. Long histories take
-// linear time, unless many reads of the same value have to be reordered.
+// Sorting a long history takes linear time. It is slower only if many reads returned the same value
+// and are not yet in order.
 void sort_completed(const std::vector<Completed>& completed, bool upside_down,
                     std::vector<SortKey>& keys);
 
-// Sorts the operations by their invocation. Operations that were invoked at the same time are
-// sorted by their return, and then by their position in the history. Takes linear time for long
-// histories, unless many operations were invoked at the same time.
+// Sorts the operations by invocation time. Ties are broken by return time, and then by position in
+// the history. For long histories, the sort takes linear time, unless many operations were invoked
+// at the same moment.
 void sort_by_invocation(std::vector<SearchOp>& ops);
 
 }  // namespace tally::sim::checker

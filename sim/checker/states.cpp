@@ -13,17 +13,17 @@ namespace {
 
 // A special value for positions in lists. It means that there is no such element.
 constexpr size_t kNone = ~size_t{0};
-// When the search has executed an operation, it overwrites the operation's element in
-// scratch_pending_ with this value. All such elements are later removed together, which is faster
-// than removing them one by one.
+// Marks an element of scratch_pending_ as deleted, after the search has executed that operation.
+// All marked elements are later removed together, which is faster than removing them one by one.
 constexpr uint32_t kTaken = ~uint32_t{0};
-// Decides how a Layer, which is a set of search states, finds duplicates. Up to this many states,
-// it simply compares a new state with each of them. With more states, it uses a hash table.
+// The greatest number of search states that a Layer holds without a hash table. With so few states,
+// it finds duplicates by simply comparing a new state with each existing one.
 constexpr size_t kUnhashedMax = 16;
 
 // Returns a hash of a search state, for finding duplicates quickly. The hash covers the counter's
-// value and the answered operations that the state has applied. It ignores which unanswered
-// increments the state has used.
+// value and the answered operations that the state has applied. States that differ only in their
+// unanswered increments get the same hash on purpose, so that the search can compare them and drop
+// the worse ones.
 uint64_t hash_frontier(const State& state, const uint32_t* pending, size_t pending_count) {
   const uint64_t seed = static_cast<uint64_t>(state.value) * 0x9E3779B97F4A7C15U + state.next;
   return XXH3_64bits_withSeed(pending, pending_count * sizeof(uint32_t), seed);
@@ -72,9 +72,9 @@ void StateSpace::load_ops(const CounterOps& ops) {
                     .kind = Kind::kRejected});
   }
   sort_by_invocation(ops_);
-  // Choose lateness_shift_. State::lateness is a sum of the return times of many operations, which
-  // could overflow in nanoseconds. So each time is divided by 2^lateness_shift_ before it is added.
-  // Use the smallest shift that is sure to keep the sum below 2^63.
+  // Prevent an overflow of State::lateness, which is a sum of the return times of many operations.
+  // Each time in nanoseconds is divided by 2^lateness_shift_ before it is added. Choose the
+  // smallest shift that is sure to keep the sum below 2^63.
   uint64_t span = 0;
   for (const SearchOp& op : ops_) span = std::max(span, since_first_invoke(op.ret));
   const uint64_t share = (uint64_t{1} << 63) / std::max<uint64_t>(ops_.size(), 1);
@@ -117,10 +117,12 @@ void StateSpace::make_start(Layer& layer) {
   add_scratch(layer, 0);
 }
 
-// Applies reads and rejected increments to the new state (scratch_), if they can come next and
-// their results agree with the counter's value. They do not change the value, so the search need
-// not try them in different orders. The function loops, because applying one operation can allow
-// later ones to come next.
+// Applies as many reads and rejected increments as possible to the search state that is being built
+// (scratch_). Such an operation can be applied if its result fits the counter's value, and all
+// operations that returned before it began are already applied. So applying one can make others
+// possible, which is why the function loops.
+//
+// These operations do not change the counter, so the search need not try them in different orders.
 void StateSpace::settle() {
   do {
     enable();
@@ -142,20 +144,22 @@ void StateSpace::enable() {
   }
 }
 
-// Applies the pending operations that leave the counter unchanged and fit its value in the new
-// state (scratch_). For example, the value 5 fits a read that returned 5, and an increment by 1
-// that was rejected because of its upper bound 5.
+// Extends the state that is being built (scratch_) with operations that do not change the counter:
+// reads and rejected increments. Applies each one that can come next and whose answer fits the
+// counter's value. At the value 5, for example, these could be a read that returned 5, and a
+// rejected increment by 1 with the upper bound 5.
 //
-// Returns true if it applied any. If it returns false, scratch_candidates_ lists the successful
-// increments that can come next.
+// Returns true if any operation was applied. Otherwise, returns false and lists in
+// scratch_candidates_ the successful increments that can come next.
 bool StateSpace::take_observers() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
   }
   size_t match_count = 0;
   // First collect the operations that might take effect next. If the counter is 5, these are the
-  // operations that found it at 5, and all rejected increments. This loop is only a quick filter,
-  // without branches for speed. The second loop checks what it lets through.
+  // operations that saw the value 5, and all rejected increments. This loop is only a rough filter,
+  // and avoids branches in order to be fast. The second loop examines the collected operations more
+  // closely.
   for (uint32_t i = 0; i < scratch_pending_.size(); ++i) {
     const SearchOp& op = ops_[scratch_pending_[i]];
     scratch_candidates_[match_count] = i;
@@ -181,32 +185,34 @@ bool StateSpace::take_observers() {
   return taken_count > 0;
 }
 
-// Applies the successful increment ops_[p] to the state that is being built (scratch_).
-// REQUIRES: the caller has already removed `p` from the pending operations.
+// Applies the successful increment ops_[p] to the search state that is being built (scratch_).
+// REQUIRES: the caller has already removed `p` from scratch_pending_, the list of operations that
+// wait to be applied.
 void StateSpace::take_increment(uint32_t p) {
   scratch_.value = ops_[p].post;
   scratch_.lateness += since_first_invoke(ops_[p].ret) >> lateness_shift_;
   push_trail_op(ops_[p].index);
 }
 
-// Returns true if `state` and the new state (scratch_) have the same counter value, and have
-// applied the same operations. Increments whose clients never got an answer are not compared, so
-// the two states may differ in those.
+// Compares `state` with the search state that is being built (scratch_). Returns true if both have
+// the same counter value, and have applied the same answered operations. They may still differ in
+// which unanswered increments they have applied.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
-  // Compare `lateness` first, because this rules out most states quickly. It is the sum of the
-  // return times of the increments that a state has applied. So two states with different sums
-  // cannot have applied the same increments.
+  // Compare `lateness` first, because it is the quickest way to tell most states apart. It is the
+  // sum of the return times of the successful increments that a state has applied. Two states with
+  // different sums cannot have applied the same increments.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Compares the unanswered increments that two states of the search have used up. Returns true if
-// those of the other state are a subset of those of the new state (scratch_). For example, {+2} is
-// a subset of {+2, +3, -3}. The other state then still has every choice that the new state has.
+// Compares an existing search state with the new one (scratch_). Returns true if the new state has
+// used every unanswered increment that the existing state has used. For example, the existing state
+// has used {+2}, and the new one {+2, +3, -3}. The existing state then still has every choice that
+// the new one has.
 //
-// used[c] is the number of increments from classes_[c] that the other state has used.
+// used[c] is the number of increments from classes_[c] that the existing state has used.
 bool StateSpace::spent_no_more(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
     if (used[c] > scratch_used_[c]) return false;
@@ -234,9 +240,12 @@ bool StateSpace::make_room(Layer& layer, size_t pending_count, size_t candidate_
          budget_.make_room(layer.used, classes_.size()) && budget_.make_room(trails_, 1);
 }
 
-// Adds the newly built search state (scratch_) to `layer`. Drops it instead if `layer` already has
-// a state that is at least as good, or too many similar ones (see is_surpassed()). `parent` is the
-// position in trails_ of the operations that led to the previous state.
+// Adds the newly built search state (scratch_) to the states in `layer`. The new state is dropped
+// if `layer` already has one that is at least as good, or too many similar ones (see
+// is_surpassed()).
+//
+// The new state was built from an earlier one. trails_[parent] records the operations that led to
+// that earlier state.
 void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
   if (full_ || is_surpassed(layer)) {
     trail_ops_.resize(trail_begin_);
@@ -265,11 +274,13 @@ void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
   }
 }
 
-// Returns true if the new search state (scratch_) is not worth adding to the states in `layer`.
-// Increments that got no answer may or may not have happened, so states can differ only in which of
-// them they have applied. Such states are called variants. The new state is not worth adding if:
-// - one of its variants can still apply every increment that the new state can, or
-// - `layer` already holds variant_count_max_ of its variants.
+// Returns true if the search state that is being built (scratch_) is not worth adding to `layer`.
+//
+// The new state is compared with its variants in `layer`. These are the states that differ from it
+// only in which unanswered increments they have applied. It is not worth adding in two cases:
+// - A variant can still apply every increment that the new state can, so the new state offers no
+//   new choice.
+// - The number of variants has already reached the limit, variant_count_max_.
 bool StateSpace::is_surpassed(const Layer& layer) const {
   size_t variant_count = 0;
   auto surpasses = [&](size_t other) {
@@ -317,9 +328,11 @@ void StateSpace::rebuild_table(Layer& layer) {
   for (size_t s = 0; s < layer.states.size(); ++s) put_into_table(layer, s);
 }
 
-// Begins to build a new search state in scratch_, as a copy of layer.states[s]. The state's pending
-// operations, which it has yet to apply, are copied to scratch_pending_. `skip` is the position of
-// one of them to leave out, because the caller is about to apply it. Pass kNone to copy all.
+// Begins to build a new search state in scratch_, as a copy of layer.states[s]. Also copies the
+// state's list of operations that wait to be applied, into scratch_pending_.
+//
+// The operation at position `skip` of this list is left out, because the caller is about to apply
+// it. Pass kNone to copy the whole list.
 void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   scratch_ = layer.states[s];
   const uint32_t* begin = layer.pending.data() + scratch_.pending_begin;
@@ -336,11 +349,11 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   trail_begin_ = static_cast<uint32_t>(trail_ops_.size());
 }
 
-// Returns true if the search can apply one more increment from classes_[c], a group of identical
-// unanswered increments, in state `s` of `layer`. This requires that:
+// Returns true if state `s` of `layer` can apply one more increment from classes_[c], a group of
+// identical increments with an unknown outcome. This requires that:
 // - the group still has an unused increment,
-// - this increment was invoked no later than the state's time `limit`, and
-// - adding it to `value` respects the increment's lower and upper bound.
+// - no operation that the state has yet to apply returned before this increment was invoked, and
+// - adding the increment to `value` respects its lower and upper bound.
 bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const AmbiguousClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
@@ -348,9 +361,8 @@ bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value
          cls.admits(value);
 }
 
-// Applies one unanswered increment to scratch_, the search state that is being built. classes_[c]
-// is a group of interchangeable increments, and the function takes the oldest one that is still
-// unused.
+// Takes the oldest unused increment from classes_[c], a group of interchangeable unanswered
+// increments. Applies that increment to scratch_, the search state that is being built.
 void StateSpace::use(size_t c) {
   push_trail_op(classes_[c].indexes[scratch_used_[c]++]);
   scratch_.value += classes_[c].delta;
@@ -370,9 +382,9 @@ std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
           static_cast<size_t>(high - classes_.begin())};
 }
 
-// Returns true if the search can skip the increment `p`, because it is enough to try `other`. This
-// is the case if both make the same change, such as from 5 to 7, and `other` was answered earlier.
-// If an order of operations with `p` next is valid, it stays valid when the two are swapped.
+// Returns true if the search need not try the increment `p` next, because trying `other` is enough.
+// This is the case if both make the same change, such as from 5 to 7, and `other` was answered
+// earlier. `p` then has more time to take effect, so nothing is lost by applying `other` first.
 bool StateSpace::covers(uint32_t other, uint32_t p) const {
   const SearchOp& x = ops_[other];
   const SearchOp& y = ops_[p];
@@ -385,8 +397,8 @@ void StateSpace::expand_completed(const Layer& layer, size_t s, Layer& next) {
   const uint32_t* pending = layer.pending.data() + state.pending_begin;
   const uint32_t* candidates = layer.candidates.data() + state.candidate_begin;
   // Choose the increments to try next. If several make the same change, such as from 5 to 7, try
-  // only the one that was answered first. The others have more time to take effect, so they can
-  // wait.
+  // only the one that was answered first. An increment must take effect before it is answered, so
+  // this one is the most urgent.
   best_.clear();
   for (uint32_t c = 0; c < state.candidate_count; ++c) {
     const uint32_t i = candidates[c];
@@ -422,8 +434,10 @@ void StateSpace::expand_closure(Layer& layer, size_t s) {
 // Returns how many of the identical increments in classes_[c] add up to exactly `missing`. For
 // example, if each adds 2 and `missing` is 6, the result is 3.
 //
-// Returns 0 if state `s` of `layer` cannot reach this sum with two or more of these increments. A
-// single increment does not count, because expand_directed() has already tried that.
+// Returns 0 instead in these cases:
+// - No number of them gives this sum.
+// - Too few of them can be applied in the search state layer.states[s].
+// - A single increment is enough. expand_directed() has already tried that.
 uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128 missing) const {
   const AmbiguousClass& cls = classes_[c];
   const __int128 count = missing / cls.delta;
@@ -431,8 +445,9 @@ uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128
   if (count < 2 || count * cls.delta != missing || count > cls.invokes.size() - used) return 0;
   const uint32_t whole = static_cast<uint32_t>(count);
   if (cls.invokes[used + whole - 1] > layer.states[s].limit) return 0;
-  // Check that the counter stays within the bounds during the whole series of increments. They all
-  // have the same delta, so it is enough to check the first and the last one.
+  // Check that none of these `count` equal increments would take the counter out of bounds. They
+  // all move the counter in the same direction, so it is enough to check the first and the last
+  // one.
   const int64_t value = layer.states[s].value;
   const __int128 last = __int128{value} + missing - cls.delta;
   return cls.admits(value) && cls.admits(static_cast<int64_t>(last)) ? whole : 0;
@@ -444,9 +459,10 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   const State state = layer.states[s];
   for (size_t i = 0; i < state.pending_count; ++i) {
     const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
-    // This loop applies unanswered increments to bring the counter to the value that `op` has seen.
-    // Skip `op` if the counter already has this value. Also skip rejected increments, which have
-    // seen no exact value. The exhaustive search handles them (see expand_closure()).
+    // `op` found the counter at the value op.pre. The code below applies unanswered increments to
+    // reach this value, so skip `op` if the counter is already there. Also skip `op` if it is a
+    // rejected increment, because a rejection reveals no exact value. Rejections are left to the
+    // exhaustive search (see expand_closure()).
     if (op.kind == SearchOp::Kind::kRejected || op.pre == state.value) continue;
     const auto [low, high] = classes_of(__int128{op.pre} - state.value);
     if (low == high && !several) continue;
@@ -466,11 +482,11 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
 }
 
 // Looks for several unanswered increments that together bring the counter to the value that an
-// operation saw. For example, if the counter is 3 and a read returned 9, the function may try 2 + 2
-// + 2 and 1 + 5. It adds a new search state for each combination that works.
+// operation saw. For example, if the counter is 3 and a read returned 9, the function may try 2+2+2
+// and 1+5. It adds a new search state for each combination that works.
 //
-// The function starts from state `s`. The operation is number `i` of those that are pending in this
-// state.
+// The function starts from layer.states[s]. That state has a list of operations that could come
+// next, and `i` is the operation's position in this list.
 void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
@@ -490,12 +506,13 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   }
 }
 
-// Creates a new state from state `s`: applies the unanswered increments in `batch`, and then the
-// `i`-th pending operation. For example, a batch that raises the counter from 3 to 5 can be
-// followed by a read that returned 5.
+// Creates a new search state from state `s` of `layer`. First applies `batch`, a few increments
+// with an unknown outcome. Then applies the `i`-th of the operations that may come next. For
+// example, the batch raises the counter from 3 to 5, and the operation is a read that returned 5.
 //
-// If the operation is a read, the new state is added to `layer`, the set of states that contains
-// `s`. If it is an increment, the state is added to `next`, the set for the search's next step.
+// If the operation is a successful increment, the new state is added to `next`, and otherwise to
+// `layer`. This is because all states of one layer have applied the same number of successful
+// increments.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
@@ -594,9 +611,9 @@ void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
   for (const Layer* layer : layers) {
     for (const State& state : layer->states) places[state.trail] = 1;
   }
-  // A trail is a list of operations whose beginning is stored in its parent trail. So if a trail is
-  // kept, all its ancestors must be kept too. A parent always comes before its children in trails_,
-  // so one pass from back to front finds them all.
+  // Also mark the ancestors of each trail that is in use. A trail is a list of operations, but it
+  // stores only the last few, and links to a parent trail for the earlier ones. A parent always
+  // comes before its children in trails_, so one pass from back to front marks all ancestors.
   for (size_t t = trails_.size(); t-- > 1;) {
     if (places[t] != 0) places[trails_[t].parent] = 1;
   }

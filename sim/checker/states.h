@@ -38,14 +38,15 @@
 
 namespace tally::sim::checker {
 
-// An operation that the server answered: a successful increment, a get, or a rejected increment.
+// An operation whose outcome is known, because the server answered it. It is a get, a successful
+// increment, or an increment that the server rejected.
 struct SearchOp {
   enum class Kind : uint8_t { kIncrement, kGet, kRejected };
 
-  // For a successful operation: the counter's value before and after it.
+  // For a successful operation, the counter's value was `pre` before it and `post` after it.
   //
-  // For a rejected increment: the lowest and the highest counter value at which it would have
-  // succeeded. Since it was rejected, the counter must have been outside this range.
+  // A rejected increment would have succeeded at any counter value from `pre` to `post`. Since it
+  // was rejected, the counter must have been outside this range.
   int64_t pre;
   int64_t post;
   int64_t invoke;
@@ -53,9 +54,10 @@ struct SearchOp {
   uint32_t index;  // position in the history
   Kind kind;
 
-  // Returns true if this operation changes nothing, and its answer fits a counter that has this
-  // `value`. There are two such cases: a read that returned `value`, and a rejected increment that
-  // would have taken the counter from `value` out of bounds.
+  // Returns true if this operation changes nothing, and would get its recorded answer if the
+  // counter were at `value`. There are two such cases:
+  // - a read that returned `value`, and
+  // - a rejected increment that would have taken the counter from `value` out of bounds.
   bool observes(int64_t value) const {
     if (kind == Kind::kGet) return pre == value;
     return kind == Kind::kRejected && (value < pre || value > post);
@@ -63,8 +65,9 @@ struct SearchOp {
 };
 
 // A group of unanswered increments that add the same delta and have the same lower and upper limit
-// for the counter. They are interchangeable, so the search uses them from the oldest to the newest,
-// and only has to remember how many it has used. The two vectors below are in this order.
+// for the counter. The two vectors below list them in the order in which they were invoked. The
+// increments are interchangeable, so the search always uses them in that order, and only has to
+// remember how many it has used.
 struct AmbiguousClass {
   int64_t delta;
   int64_t lower;
@@ -83,25 +86,28 @@ struct AmbiguousClass {
 // the counter.
 //
 // Each state also has two lists:
-// - Pending: the operations that were invoked early enough to come next.
+// - Pending: the operations that could take effect next, because all operations that returned
+//   before they began have taken effect.
 // - Candidates: the pending increments that are possible at the counter's current value.
 //
-// Many states store their lists together in the vectors Layer::pending and Layer::candidates. The
-// `_begin` and `_count` fields say which part of each vector belongs to this state.
+// The lists of many states are stored together in the vectors Layer::pending and Layer::candidates.
+// The `_begin` and `_count` fields say which part of each vector belongs to this state.
 struct State {
   int64_t value = 0;
   // The earliest return time among the operations that have not been applied yet. The search may
   // apply an operation next only if it was invoked by this time. For example, if an unapplied
   // operation returned at time 100, it must come before one that was invoked at time 120.
   int64_t limit = 0;
-  // Helps the search to choose which states to keep when it has too many: lower is better. It is
-  // the sum of the return times of the successful increments that this state has applied, scaled
-  // down to prevent an overflow. Applying the increments that returned earliest gives a low sum,
-  // and leaves the most freedom to order the rest.
+  // The sum of the return times of the successful increments that this state has applied, scaled
+  // down to prevent an overflow.
+  //
+  // When the search has too many states, it prefers to keep those with a low sum. They have already
+  // applied the increments that returned earliest. The remaining increments have later deadlines,
+  // so they are easier to put in a valid order.
   uint64_t lateness = 0;
-  // The position in StateSpace::ops() of the first operation that was invoked after the time
-  // `limit`. This operation cannot be applied yet. Neither can those after it, because the list is
-  // sorted by invocation time.
+  // The position in StateSpace::ops() of the first operation that was invoked too late to come
+  // next. Some other operation had already returned by then, and must be applied first. The list is
+  // sorted by invocation time, so all operations after this position must wait too.
   uint32_t next = 0;
   uint32_t spent_count = 0;  // how many increments with an unknown outcome have taken effect
   // Identifies the sequence of operations that led to this state. It is an index into
@@ -113,25 +119,27 @@ struct State {
   size_t candidate_begin = 0;  // position in Layer::candidates
 };
 
-// The checker searches for a valid order of the operations, and applies one successful increment in
-// each step. A layer holds the states that it has reached after a given number of steps. In layer
-// 3, for example, every state has applied three increments, though not necessarily the same three.
-// No state is stored twice.
+// The states that the checker has reached after a given number of steps in its search for a valid
+// order of the operations. Each step applies one successful increment. After 3 steps, for example,
+// every state in the layer has applied three successful increments, though not necessarily the same
+// three. No state is stored twice.
 struct Layer {
   std::vector<State> states;
-  // For each state, the operations that could take effect next. An operation is listed once all
-  // operations that returned before it began have taken effect. The list of state 0 comes first,
-  // then the list of state 1, and so on. Each element is a position in StateSpace::ops().
+  // For each state, a list of the operations that could take effect next. If A returned before B
+  // began, then B is listed only once A has taken effect.
+  //
+  // This vector holds the list of state 0, then that of state 1, and so on. Each element is a
+  // position in StateSpace::ops().
   std::vector<uint32_t> pending;
   // For each state, the increments that can be applied next, because their result fits the state's
   // counter value. If the value is 5, for example, an increment by 2 fits only if it returned 7.
   //
-  // This vector holds the list of state 0, then that of state 1, and so on. An element n means the
-  // operation at position n of the same state's list in `pending`.
+  // This vector holds the list of state 0, then that of state 1, and so on. The elements refer to
+  // `pending`: for example, 0 stands for the state's first pending operation.
   std::vector<uint32_t> candidates;
-  // Each state of the search assumes that some unanswered increments have taken effect. This table
-  // says how many. It has one row for each element of `states`, and one column for each group of
-  // equal increments (AmbiguousClass). It is stored row by row.
+  // A table of how many increments with an unknown outcome each search state assumes to have taken
+  // effect. It has one row for each element of `states`, and one column for each group of equal
+  // increments (AmbiguousClass). It is stored row by row.
   std::vector<uint32_t> used;
   // A hash table for finding duplicates among `states` quickly. Each slot holds a position in
   // `states` plus 1, or 0 if the slot is free. While there are only a few states, the table stays
@@ -169,29 +177,31 @@ class StateSpace {
   // caller counts it towards the search's limit on steps.
   uint64_t take_extra_work();
 
-  // Limits how many search states are kept that differ only in which unanswered increments they
-  // assume took effect. For example, if the counter rose by 5, one state may assume +2 and +3, and
-  // another a single +5. There can be very many such states, so the fast, incomplete search keeps
-  // only a few. The exhaustive search needs them all, and uses the default, kNoLimit.
+  // set_variant_count_max() limits how many variants of one search state are kept. Variants differ
+  // only in which unanswered increments took effect. For example, if the counter rose by 5, one
+  // variant may assume +2 and +3, and another a single +5. There can be very many variants, so the
+  // fast, incomplete search keeps only a few. The exhaustive search needs them all, and uses the
+  // default, kNoLimit.
   static constexpr size_t kNoLimit = ~size_t{0};
   void set_variant_count_max(size_t count) { variant_count_max_ = count; }
 
   // Puts the first state of the search into `layer`. In this state, the counter has its initial
-  // value. Operations that can come first and leave this value unchanged, such as reads that
-  // returned it, have already been applied.
+  // value, for example 0. Operations that can come first and change nothing, such as a read that
+  // returned 0, have already been applied.
   void make_start(Layer& layer);
-  // Returns true if the search is finished: on its way to `state`, it has applied every operation
-  // that got an answer. The order in which it applied them is a linearization.
+  // Returns true if every operation that got an answer has been applied in `state`. The search is
+  // then finished: it has found an order of the operations that explains all answers.
   bool is_done(const State& state) const {
     return state.next == ops_.size() && state.pending_count == 0;
   }
 
-  // Takes one step of the search from layer.states[s]. For each successful increment that can take
-  // effect next, adds the resulting state to `next`.
+  // Takes one step of the search from layer.states[s], using only increments that the server
+  // reported as successful. For each of them that can come next in the order of operations, adds
+  // the resulting state to `next`.
   void expand_completed(const Layer& layer, size_t s, Layer& next);
-  // Tries every unanswered increment that can come next in state `s`, and adds each resulting state
-  // to `layer`. A layer holds states that have applied the same number of successful increments.
-  // Unanswered increments do not count, so the new states belong in the same layer as `s`.
+  // Tries every increment with an unknown outcome that can come next in layer.states[s], and adds
+  // each resulting state to the same `layer`. The new states belong there because only a successful
+  // increment moves the search on to the next layer.
   void expand_closure(Layer& layer, size_t s);
   // Assumes that an increment with an unknown outcome took effect, but only where this explains the
   // answer to another operation. For example, suppose that the counter is 3 in state `s`, and that
@@ -202,8 +212,8 @@ class StateSpace {
   // the value with several equal increments, or with two different ones.
   void expand_directed(Layer& layer, size_t s, bool several, Layer& next);
   // Keeps only the `width` most promising search states in `layer`, and drops all others. The best
-  // states are those that have used the fewest increments with an unknown outcome. A tie goes to
-  // the state whose successful increments returned earlier (see State::lateness).
+  // states have used the fewest unanswered increments, and so have the most left to explain later
+  // answers. In a tie, the state with the lower State::lateness wins.
   void cut(Layer& layer, size_t width);
 
   // Makes `to` a copy of `from`. If there is not enough memory, `to` stays unchanged, and is_full()
@@ -212,19 +222,18 @@ class StateSpace {
   // Frees the memory of the layer and leaves it empty.
   void free(Layer& layer);
 
-  // Finds the operations that led to the state whose State::trail is `trail`. Appends them to
-  // `order`, in the order in which they took effect.
+  // Appends to `order` the operations that the search has applied to reach one of its states, from
+  // first to last. To select the state, pass its field State::trail as `trail`.
   void write_trail(uint32_t trail, Linearization& order) const;
-  // Deletes all trails, which record the operations that led to each state. Afterwards, the caller
-  // must set State::trail to 0 in every state that it still uses, because that field would refer to
-  // a deleted trail.
+  // Deletes all trails. A trail lists the operations that led to a state of the search. Afterwards,
+  // the caller must set State::trail to 0 in every state that is still in use. Otherwise, those
+  // states would refer to deleted trails.
   void reset_trails();
-  // Returns true if the trails have grown large. A trail records the operations that led to a
-  // state. The caller should then call keep_trails(), which deletes those that are no longer
-  // needed.
+  // Returns true if it is time to free memory by calling keep_trails(). This is the case when the
+  // trails, which record the operations that led to each state, have grown large.
   bool trails_are_many() const { return trails_.size() + trail_ops_.size() > trail_count_many_; }
-  // Frees memory by deleting the trails that are no longer needed. A trail lists the operations
-  // that led to a search state. Only the trails of the states in `layers` are kept.
+  // Frees memory. For each state, the search stores a trail: the list of operations that led to
+  // that state. This function keeps the trails of the states in `layers`, and deletes all others.
   void keep_trails(const std::vector<Layer*>& layers);
 
  private:
@@ -240,9 +249,9 @@ class StateSpace {
     uint32_t end;
   };
 
-  // A short series of increments with an unknown outcome, such as "+2, +2, +2" or "+2, +5". Each
-  // element of classes_ is a group of equal increments. The series takes `first_count` increments
-  // from the group `first_class`, and then one from the group `second_class`, unless that is kNone.
+  // A short series of unanswered increments that the search applies in one step, such as "+2, +2,
+  // +2" or "+2, +5". It begins with `first_count` equal increments from classes_[first_class]. One
+  // more increment from classes_[second_class] follows, unless `second_class` is kNone.
   struct Batch {
     size_t first_class;
     uint32_t first_count;
@@ -273,18 +282,18 @@ class StateSpace {
   void add_several(Layer& layer, size_t s, size_t i, Layer& next);
   void add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
 
-  // trails_ and trail_ops_ record the orders of operations that the search has tried. It deletes
-  // unused entries only when the two together have more than this many entries. Before that, a
-  // clean-up would free too little memory to be worth the time.
+  // The search does not clean up trails_ and trail_ops_ until they have more than this many entries
+  // in total. An earlier clean-up would free too little memory to be worth the time. The two
+  // vectors record the orders of operations that the search has tried.
   static constexpr size_t kTrailCountMany = size_t{1} << 16;
 
   const int64_t initial_;
   Budget& budget_;
   bool full_ = false;
   mutable uint64_t extra_work_ = 0;  // measured in words of memory that were read or copied
-  // The size at which the search cleans up trails_ and trail_ops_, which record the orders of
-  // operations that it has tried. When the two together have more entries than this, it deletes
-  // those that it no longer needs (see trails_are_many()).
+  // The search deletes unneeded entries from trails_ and trail_ops_ when their combined size
+  // exceeds this number (see trails_are_many()). These two vectors record the orders of operations
+  // that the search has tried.
   size_t trail_count_many_ = kTrailCountMany;
   size_t variant_count_max_ = kNoLimit;
   std::vector<SearchOp> ops_;  // sorted by (invoke, ret, index)
@@ -297,23 +306,23 @@ class StateSpace {
   // The next state of the search, while it is being built. Its lists, such as its pending
   // operations, are in the other members whose names begin with scratch_.
   State scratch_;
-  // True if scratch_.limit is up to date. That field caches the earliest time at which an operation
-  // in scratch_pending_ ends. Removing that operation from the list clears this flag, and enable()
-  // then computes the time again.
+  // True if scratch_.limit is up to date. scratch_.limit caches the earliest return time among the
+  // operations in scratch_pending_. When the operation that returns first is removed from the list,
+  // this flag becomes false, and enable() computes the time again.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
-  // The successful increments that the search could apply next to scratch_, the state that it is
-  // building. Each element is a position in scratch_pending_. Only the first
-  // scratch_.candidate_count elements are valid.
+  // The successful increments that can come next in scratch_, the search state that is being built.
+  // Each element is a position in scratch_pending_. Only the first scratch_.candidate_count
+  // elements are valid.
   std::vector<uint32_t> scratch_candidates_;
   std::vector<uint32_t> scratch_used_;
   // Temporary buffers. They are members only so that their memory is reused between calls.
   std::vector<uint32_t> best_;
   std::vector<uint32_t> ranking_;
   Layer kept_;
-  // The position in trail_ops_ where the operations of the state that is being built (scratch_)
-  // begin. If this state is discarded, its operations are removed by cutting trail_ops_ back to
-  // this position.
+  // The size that trail_ops_ had when the search began to build its next state (scratch_). The
+  // operations that this state applies are appended to trail_ops_. If the state is discarded, they
+  // are removed by cutting trail_ops_ back to this size.
   uint32_t trail_begin_ = 0;
 };
 

@@ -47,12 +47,12 @@ std::string operation_error(const Operation& op) {
   return {};
 }
 
-// Returns true if the history lists each client's operations in order: each has a greater sequence
-// number than the previous one, and was invoked after that one had returned. This quickly proves,
-// for nearly all histories, that no client reuses a sequence number or has overlapping operations.
+// A quick check that no client reuses a sequence number or has overlapping operations. Returns true
+// if the history lists each client's operations in order: the sequence numbers rise, and each
+// operation returns before the next is invoked. Nearly all histories pass.
 //
-// False does not mean that the history is invalid, because it may just be unsorted. The slower
-// checks must then decide.
+// A result of false does not prove that the history is invalid: it may just be unsorted. The caller
+// must then run slower checks.
 bool lanes_are_in_order(const History& history) {
   // Describes the most recent operation of one client. `goes_on` is false if that operation never
   // returned, in which case the client must not start another one.
@@ -99,7 +99,7 @@ size_t first_duplicate(const History& history, std::vector<size_t>& order) {
 
 // Finds two operations of the same client that overlap in time. Returns their positions in the
 // history, the greater one first, or (kNone, kNone) if there are none. If it finds several such
-// pairs, it returns the pair that ends nearest to the top of the history.
+// pairs, it returns the smallest, for example (5, 4) rather than (7, 2).
 // REQUIRES: `order` contains all positions in the history. The function sorts it.
 std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size_t>& order) {
   auto end_of = [&](size_t index) {
@@ -167,13 +167,13 @@ class Replay {
     invoke_max_ = std::numeric_limits<Wide>::min();
   }
 
-  // Replays the next operation of the linearization. Returns an error message if the operation
-  // cannot have taken effect at this point, and otherwise null.
+  // Replays `op`, the next operation in the order that the checker has found. Returns an error
+  // message if the operation cannot have taken effect at this point, and otherwise null.
   const char* step(const Operation& op) {
     if (op.status == Status::kFailed) return "failed, but takes effect";
-    // Check that the order respects real time: `op` cannot come after an operation that was invoked
-    // only after `op` had returned. invoke_max_ is the latest invocation time among the operations
-    // replayed so far.
+    // Check that the order respects real time: if `op` returned before another operation was
+    // invoked, then `op` must come first. invoke_max_ is the latest invocation time among the
+    // operations replayed so far.
     const Wide error = options_.max_clock_error_ns;
     if (op.status != Status::kUnknown && Wide{*op.return_ns} + error < invoke_max_) {
       return "returned before an operation ahead of it was invoked";
@@ -196,8 +196,9 @@ class Replay {
   }
 
  public:
-  // Returns the name of a counter whose operations are not contiguous in the linearization, or an
-  // empty string if there is none.
+  // The order of operations that the checker has found must keep each counter's operations
+  // together. Returns the name of a counter that breaks this rule, or an empty string if there is
+  // none.
   std::string scattered_counter() {
     std::sort(counters_.begin(), counters_.end(),
               [](const std::string* a, const std::string* b) { return *a < *b; });

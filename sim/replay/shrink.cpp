@@ -32,23 +32,26 @@ constexpr int64_t kEventSlack = 20'000;
 // Some changes, such as removing a node, alter all later random choices. The failure may then
 // disappear merely by chance, and come back with another seed.
 constexpr uint64_t kOtherSeeds = 24;
-// Removing a node from a failing run can make the failure disappear by chance. If the run is
-// already small, shrinking then tries up to this many other seeds to bring the failure back. This
-// is more than kOtherSeeds, because small runs take little time.
+// How many other seeds to try if a small failing run no longer fails after a node was removed. The
+// failure may have disappeared merely by chance, and come back with another seed. This limit is
+// higher than the general one, kOtherSeeds, because small runs take little time.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
-// When a failing run is made much smaller, for example by removing half of its operations, the
-// failure may disappear by chance. Shrinking then tries other seeds to bring the failure back, and
-// spends about this many events on them. For a run of 4,000 events, that allows 50 seeds. It tries
-// at least kOtherSeeds and at most kOtherSeedsMax seeds.
+// Roughly how many simulated events may be spent on retrying a run with other seeds. For a run of
+// 4,000 events, this allows 50 seeds. The number of seeds allowed is always between kOtherSeeds and
+// kOtherSeedsMax.
+//
+// The retries are needed because a large change to a failing run, such as removing half of its
+// operations, can make the failure disappear by chance.
 constexpr int64_t kEventsForSeeds = 200'000;
 constexpr uint64_t kOtherSeedsMax = 80;
-// Shrinking removes clients from a failing run. This changes all random choices, so the failure may
-// disappear by chance. Shrinking then tries at most this many other seeds to get the failure back.
+// How many other seeds to try if a failing run no longer fails after some clients were removed.
+// Removing clients changes all random choices, so the failure may disappear merely by chance, and
+// come back with another seed.
 constexpr uint64_t kSeedsForClients = 4;
-// If the failing run was generated from a seed, shrinking first tries other seeds, to find a
-// shorter run that fails in the same way. It tries runs that last 15, 30 and 60 election timeouts.
-// For each length, it gives up after kSmallerRunSeedsMax seeds, or after kEventsForSmallerRun
-// events in total.
+// Limits for the first step in simplifying a random run that fails: trying other seeds, to find a
+// shorter run that fails in the same way. This step tries runs that last 15, 30 and 60 election
+// timeouts. For each length, it gives up after kSmallerRunSeedsMax seeds, or after simulating
+// kEventsForSmallerRun events in total.
 constexpr int64_t kSmallerRunTimeouts[] = {15, 30, 60};
 constexpr uint64_t kSmallerRunSeedsMax = 1000;
 constexpr int64_t kEventsForSmallerRun = 800'000;
@@ -58,24 +61,25 @@ constexpr int64_t kSmallerRunOperations = 20;
 constexpr int64_t kSmallerRunFaults = 4;
 // If a run has at least this many operations, shrinking tries to remove most of them at once.
 constexpr size_t kManyOperations = 8;
-// Shrinking skips the step lower_indexes() while the run has more than this many operations. That
-// step is slow: to find out which numbers in the clients' requests are log indexes, it repeats the
-// run once for each number.
+// When a failing run is being simplified, the step lower_indexes() is skipped if the run has more
+// than this many operations. That step is slow. It must find out which numbers in the clients'
+// requests refer to log entries, and to do so it repeats the run once for each number.
 constexpr size_t kOperationsForIndexesMax = 64;
-// While a failing run is being simplified, each link chooses a new random delay only once in this
-// many milliseconds (the parameter steady_ms). If each message got its own delay, removing one
-// message would change the delays of all later ones.
+// While a failing run is being simplified, each network link keeps its random delay for this many
+// milliseconds (the parameter steady_ms). If each message got its own delay, removing one message
+// would change the delays of all later ones.
 //
-// The value must be well below every timeout, so that a message gets a new delay when it is sent
-// again.
+// The value must be well below every timeout. Otherwise, a message that timed out because of a long
+// delay could get the same delay when it is sent again.
 constexpr int64_t kSteadyMs = 1;
 constexpr int kSteadyTriesMax = 3;
-// Limits the size of the runs on which the last, slow steps of shrinking are tried. These steps
-// repeat the run for each small change. They are skipped while the run's faults, operations and
-// other scheduled events have more than this many different times.
+// The last steps of shrinking are slow, because they repeat the run for each small change. They are
+// skipped if the run is still too large: if its faults, operations and other events are scheduled
+// at more than this many points in time.
 constexpr size_t kTimesMax = 40;
-// While a hanging run is being shrunk, each attempt is stopped after this many events and treated
-// as a hang. This is about ten times as many events as a normal run has.
+// To simplify a run that hangs, the code tries many smaller versions of it. A version that is still
+// running after this many events is stopped, and counts as a hang. A normal run has only about a
+// tenth as many events.
 constexpr int64_t kHangEvents = 200'000;
 constexpr int kRoundsMax = 8;
 constexpr int kCoarseRounds = 2;  // the first rounds only remove large parts of lists
@@ -183,8 +187,8 @@ class Shrinker {
   // cached, so no candidate is run twice. Returns null if the candidate is invalid, or if the time
   // for shrinking is up.
   //
-  // `completed` receives a copy of the candidate, to which make_run_spec() has added whatever was
-  // left unset, such as the ids of faults.
+  // The candidate may have unset fields, such as the ids of its faults. The output parameter
+  // `completed` receives a copy with these fields filled in.
   const SeedReport* outcome(const RunSpec& candidate, RunSpec& completed) {
     const Scenario scenario = spelled_out(candidate);
     if (!make_run_spec(scenario, candidate.seed, {}, completed).empty()) return nullptr;
@@ -215,8 +219,8 @@ class Shrinker {
     return &tried_.emplace(key, std::move(report)).first->second;
   }
 
-  // Runs `candidate`, a smaller variant of the failing run. If it still fails in the same way, it
-  // becomes the new best_, and the function returns true.
+  // Runs `candidate`, a smaller variant of the failing run. If it still fails in the same way,
+  // keeps it as the smallest failing run so far (best_), and returns true.
   bool accept(const RunSpec& candidate) {
     RunSpec completed;
     const SeedReport* report = outcome(candidate, completed);
@@ -249,8 +253,8 @@ class Shrinker {
   }
 
   // Repeats the smallest failing run found so far, and returns a record of what happened in it:
-  // which messages the network lost or disturbed, which operations the clients executed, and when
-  // each fault began.
+  // which messages the network lost, delayed, repeated or corrupted, which operations the clients
+  // executed, and when each fault began.
   RunRecord recorded() {
     RunSpec asking = best_;
     asking.record = true;
@@ -268,11 +272,12 @@ class Shrinker {
            faults.SerializeAsString() != calm_params().faults().SerializeAsString();
   }
 
-  // Looks for a much shorter random run that fails in the same way. Returns false if it finds none.
+  // Tries to replace the failing run with a much shorter random run that has the same failure.
+  // Returns false if it finds none.
   //
-  // A bug that shows in a long run usually also shows in one of a few hundred short runs. Finding
-  // such a run is much faster than removing hundreds of operations from the long one, because each
-  // removal can change everything that follows.
+  // If a bug shows in a long run, trying a few hundred short runs usually reveals it too. This is
+  // much faster than removing hundreds of operations from the long run, because each removal can
+  // change everything that follows.
   bool find_smaller_run() {
     step_ = "smaller run";
     if (!is_random()) return false;
@@ -305,7 +310,7 @@ class Shrinker {
     return false;
   }
 
-  // ---- Replacing random choices and conditions with what really happened
+  // ---- Turning a random run into a fixed script of what happened in it
 
   // Turns the run into a fixed script, using the `record` of what happened in it:
   // - Faults that waited for a condition get fixed start times.
@@ -340,9 +345,9 @@ class Shrinker {
     }
   }
 
-  // Tries to switch off random network errors, such as lost messages. If the run no longer fails
-  // without them, the function replaces them with a fixed list of the errors that occurred. Later
-  // steps of shrinking can then remove the listed errors one by one.
+  // Tries to switch off random network errors, such as lost messages. If the failure then
+  // disappears, the function instead replaces the random errors with a fixed list of those that
+  // occurred. Later steps of shrinking can then remove the listed errors one by one.
   void silence_noise() {
     step_ = "noise";
     if (is_silent(best_.params.network())) return;
@@ -355,10 +360,11 @@ class Shrinker {
     });
   }
 
-  // Tries to make each link keep the same delay for a while (the parameter steady_ms). Normally,
-  // each message gets the next random delay, so removing one operation changes the delays of later
-  // messages. Steady delays avoid this, and so make the failing run easier to shrink. Switching to
-  // them may make the failure disappear, so the function also tries other seeds.
+  // Tries to make the failing run easier to shrink, by keeping each network link's delay constant
+  // for a while (the parameter steady_ms). Normally, each message gets the next random delay, so
+  // removing one operation changes the delays of later messages. Constant delays avoid this.
+  //
+  // The change may make the failure disappear, so the function also tries other seeds.
   void steady_delays() {
     step_ = "steady delays";
     if (best_.params.steady_ms() > 0 || steady_tries_ == kSteadyTriesMax) return;
@@ -392,9 +398,9 @@ class Shrinker {
     }
   }
 
-  // Keeps only what begins in the interval [begin_ms, end_ms). This applies to faults, to
-  // operations, and to network noise such as a lost message. Faults that wait for a condition are
-  // always kept, because it is not known when they begin.
+  // Removes from `spec` the faults, operations and network errors that begin outside the interval
+  // [begin_ms, end_ms). Faults that wait for a condition are always kept, because it is not known
+  // when they begin.
   static void keep_within(RunSpec& spec, int64_t begin_ms, int64_t end_ms) {
     const auto outside = [&](int64_t at_ms) { return at_ms < begin_ms || at_ms >= end_ms; };
     std::vector<Fault> plan;
@@ -406,8 +412,8 @@ class Shrinker {
     for (const ClientOperation& operation : spec.operations) {
       if (!outside(operation.at_us() / 1000)) operations.push_back(operation);
     }
-    // If no operation begins in the interval, leave spec.operations unchanged. An empty list would
-    // make the clients choose their operations at random.
+    // If no operation begins between begin_ms and end_ms, keep all operations instead of none. An
+    // empty list would make the clients choose their operations at random.
     if (!operations.empty()) spec.operations = std::move(operations);
     std::erase_if(spec.noise, [&](const NoiseEvent& noise) {
       return noise.at_us() > 0 && outside(noise.at_us() / 1000);
@@ -437,9 +443,9 @@ class Shrinker {
     return true;
   }
 
-  // Returns a copy of the run that has only the nodes in `kept`. They get new numbers, starting
-  // from 1. Faults and noise (such as lost messages) that need one of the removed nodes are
-  // removed, too.
+  // Returns a copy of the run that has only the nodes in `kept`. These nodes are renumbered from 1:
+  // nodes 2 and 5 become 1 and 2. The copy leaves out faults and network errors that cannot happen
+  // without a removed node, such as a crash of that node.
   // REQUIRES: `kept` is sorted.
   static RunSpec on_nodes(const RunSpec& spec, const std::vector<int64_t>& kept) {
     const auto renumber = [&](int64_t node) {
@@ -559,9 +565,9 @@ class Shrinker {
     return false;
   }
 
-  // Tries the run with the smallest possible log files and very frequent snapshots. Some failures
-  // happen only after a snapshot has replaced a part of the log, and these settings reach that
-  // point with fewer operations.
+  // Checks whether the run still fails with the smallest possible log files and very frequent
+  // snapshots. Some failures happen only after a snapshot has replaced a part of the log. With
+  // these settings, fewer operations are needed to cause such a snapshot.
   void small_log() {
     if (best_.operations.size() < kManyOperations) return;
     step_ = "small log";
@@ -600,8 +606,8 @@ class Shrinker {
         RunSpec completed;
         const SeedReport* report = outcome(changed, completed);
         if (report == nullptr || fingerprint(*report) == fingerprint_) continue;
-        // If this call removes any operations, the later ones move forward in the list. `position`
-        // is then out of date, so stop.
+        // Stop if this call removes any operations. The removal shifts the rest of the list, so
+        // `position` no longer refers to the same operation.
         if (reduce_operations_before(position, number)) return;
       }
     }
@@ -610,8 +616,9 @@ class Shrinker {
   // Removes as many operations as possible before the one at `position`. Returns false if none
   // could be removed.
   //
-  // The operation at `position` refers to a log entry by its `index`. Each removed write moves that
-  // entry one place forward in the log, so `index` is lowered to match.
+  // The request at `position` contains a log index, `index`, for example as the version of a
+  // record. To keep it pointing at the same log entry, the function lowers it by one for each
+  // removed write. If two writes are removed, index 10 becomes 8.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -627,7 +634,7 @@ class Shrinker {
     });
   }
 
-  // ---- One round of all shrinking steps, which run() repeats until nothing changes any more
+  // ---- One round of attempts to make the failing run smaller
 
   void reduce(Thoroughness thoroughness) {
     silence_noise();
@@ -646,8 +653,8 @@ class Shrinker {
     fewer_clients();
     calm_parameters();
     shorter();
-    // The last three simplifications are slow, because they try many small changes and simulate a
-    // run for each. Skip them while the failing run still has events scheduled at more than
+    // The three simplifications below are slow, because they try many small changes and simulate a
+    // run for each. Skip them if the failing run is still large, with events scheduled at more than
     // kTimesMax different times.
     if (time_points(best_).size() > kTimesMax) return;
     without_idle_stretches();
@@ -681,8 +688,8 @@ class Shrinker {
         thoroughness);
   }
 
-  // Removes all clients. It is not enough to remove their operations, because clients choose their
-  // operations at random if the run has no list of operations.
+  // Removes all clients, so that the run has no client operations. An empty list of operations
+  // would not achieve this: it tells the clients to choose their operations at random.
   static void leave_out_clients(RunSpec& spec) {
     spec.params.mutable_workload()->set_clients(0);
     spec.params.mutable_workload()->set_pipeline(1);
@@ -700,9 +707,9 @@ class Shrinker {
         thoroughness);
   }
 
-  // Tries to reproduce the failure with fewer clients. At best, a single client executes all
-  // operations, one at a time. If the run does not fail that way, the function tries two smaller
-  // changes:
+  // Tries to reproduce the failure with fewer clients. First, a single client executes all
+  // operations, one at a time. If the failure then disappears, the function tries two smaller
+  // changes instead:
   // - Remove the clients that have no operations.
   // - Let each client execute only one operation at a time.
   void fewer_clients() {
@@ -755,9 +762,10 @@ class Shrinker {
   void calm_parameters() {
     step_ = "parameters";
     Params calm = calm_params_for(best_.params);
-    // Do not reset the parameters that the run's client operations depend on:
-    // - `clients` and `pipeline`, because each operation names the client that sends it, and which
-    //   of that client's parallel requests it is.
+    // This function resets the run's parameters to their defaults. It must keep those that the
+    // clients' operations depend on:
+    // - `clients` and `pipeline`, because each operation is assigned to a client, and to one of
+    //   that client's slots for parallel requests.
     // - `map` and `records`, because they select the state machine for which the operations were
     //   written.
     const auto& workload = best_.params.workload();
@@ -765,9 +773,11 @@ class Shrinker {
     calm.mutable_workload()->set_pipeline(workload.pipeline());
     calm.mutable_workload()->set_map(workload.map());
     calm.mutable_workload()->set_records(workload.records());
-    // First, try to reset all parameters to their defaults at once, except those that must be kept.
-    // All times in the run are scaled with the election timeout: if the reset halves the timeout,
-    // they are halved too.
+    // First, try to reset the parameters to their defaults all at once. Keep a few, such as the
+    // numbers of nodes and clients.
+    //
+    // The reset may change the election timeout. So scale all times in the run by the same factor:
+    // a fault that lasted two timeouts should still last two.
     RunSpec candidate = best_;
     const int64_t from = best_.params.raft().election_timeout_ms();
     const int64_t to = calm.raft().election_timeout_ms();
@@ -780,18 +790,18 @@ class Shrinker {
     candidate.params.set_duration_ms(duration_ms);
     candidate.params.set_steady_ms(best_.params.steady_ms());
     // A run counts as a hang when it exceeds its limit on events. Shrinking may have lowered this
-    // limit to kHangEvents, so keep it. Every later trial run would take much longer to reach the
-    // default limit.
+    // limit to kHangEvents. Do not reset it to the higher default, or every later attempt would
+    // take much longer to detect the hang.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
-    // Resetting the parameters may make the failure disappear, but another seed may bring it back.
-    // So try other seeds, too. Once this search has been unsuccessful in two earlier calls, skip
-    // it, because a third search is unlikely to do better.
+    // With its parameters reset to their defaults, the run may no longer fail. Another seed may
+    // bring the failure back, so try other seeds, too. Do this only in the first two attempts to
+    // reset the parameters: if no seed has helped in those, a third attempt is unlikely to do
+    // better.
     if (accept_with_any_seed(candidate, calm_tries_ < 2 ? kOtherSeeds : 0)) return;
     ++calm_tries_;
-    // The failure must be kept, but it disappeared when all parameters were reset to their
-    // defaults. So try to reset one group at a time, such as the network parameters or the disk
-    // parameters.
+    // Resetting all parameters at once went too far: the run no longer fails. So try to reset one
+    // group at a time, such as the network parameters or the disk parameters.
     const auto* descriptor = calm.GetDescriptor();
     for (int i = 0; i < descriptor->field_count(); ++i) {
       const FieldDescriptor& group = *descriptor->field(i);
@@ -800,8 +810,9 @@ class Shrinker {
   }
 
   // Simplifies the failing run by resetting one group of parameters, such as those of the network,
-  // to the default values in `calm`. The change is kept only if the run still fails. Otherwise, the
-  // function tries each parameter of the group on its own.
+  // to their defaults. `calm` holds the default values. If the run no longer fails with the whole
+  // group reset, the function resets one parameter at a time instead. It keeps a change only if the
+  // run still fails.
   void calm_group(const Params& calm, const FieldDescriptor& group) {
     const auto& reflection = *calm.GetReflection();
     const ProtoMessage& values = reflection.GetMessage(calm, &group);
@@ -845,8 +856,8 @@ class Shrinker {
   }
 
   // Tries two simplifications of the failing run:
-  // - Let the seed decide which nodes the simulator restarts and reconnects after the last fault.
-  //   The scenario file then need not list them.
+  // - Let the seed decide which nodes the simulator repairs at the end of the run to check that
+  //   they recover. The file that describes the run then need not list these nodes.
   // - Make the run end earlier.
   void shorter() {
     step_ = "healed nodes";
@@ -862,20 +873,20 @@ class Shrinker {
     }
   }
 
-  // Tries to simplify each fault in these ways:
-  // - The fault no longer affects the clients.
-  // - A network fault separates its nodes from all others, instead of from a list of peers.
-  // - The fault acts on fewer nodes.
-  // - Links that fail again and again (FLAP) become a plain partition.
+  // Tries to make each fault simpler to describe, in these ways:
+  // - Stop the fault from affecting the clients.
+  // - Drop a network fault's list of peers, so that it simply cuts its nodes off from all others.
+  // - Let the fault act on fewer nodes.
+  // - Replace a partition that comes and goes (FLAP) with a single unbroken one.
   void simpler_faults() {
     step_ = "targets";
     for (size_t position = 0; position < best_.plan.size(); ++position) {
       if (best_.plan[position].clients()) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_clients(); });
       }
-      // Try to simplify the fault by clearing its field `peer`, unless it is a MESSAGES fault.
-      // There, `peer` limits the fault to certain receivers, so clearing it would make the fault
-      // disturb more messages.
+      // Try to simplify the fault by clearing `peer`, its list of nodes at the other end of the
+      // affected links. Skip MESSAGES faults: without the list, they would disturb the messages to
+      // all receivers, which makes the fault bigger.
       if (best_.plan[position].kind() != MESSAGES) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_peer(); });
       }
@@ -915,8 +926,9 @@ class Shrinker {
 
   // ---- Final checks
 
-  // Removes faults, operations and noise (such as lost messages) until every remaining one is
-  // needed for the failure. Returns false if the time ran out first.
+  // Removes faults, operations and network errors (such as lost messages) from the failing run,
+  // until each remaining one is needed for the failure. Returns false if the time for shrinking ran
+  // out first.
   bool reduce_to_minimum() {
     bool reduced = true;
     while (reduced && !gave_up_) {
@@ -927,9 +939,12 @@ class Shrinker {
     return !gave_up_;
   }
 
-  // Checks that the simplified run really hangs. Earlier steps lowered the limit on events to save
-  // time, so this repeats the run with the original limit, `budget`. Returns an empty string if it
-  // still hangs. Returns a warning if it does not, or if no time is left for the check.
+  // Checks that the simplified run really hangs. A run counts as hanging if it exceeds a limit on
+  // simulated events, and that limit was lowered to make simplifying faster. So this function
+  // repeats the run with the original limit, `budget`.
+  //
+  // Returns an empty string if the run still hangs. Returns a warning if it does not, or if no time
+  // is left for the check.
   std::string confirm_hang(int64_t budget) {
     step_ = "budget";
     if (accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(budget); })) return {};

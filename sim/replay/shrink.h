@@ -46,15 +46,16 @@ struct ShrinkHooks {
       [](std::string_view, const RunSpec&, uint64_t) {};
 };
 
-// Shows the user why a fault or network error was kept when the failing run was reduced to a
-// smaller one. It says how the smaller run ends without that fault or error.
+// What happens if one fault or network error is left out of a failing run. Shrinking reports this
+// for each one that it has kept, so that the user can see why it is needed.
 struct Without {
   std::string what;     // what is removed, such as "fault 2: crash n1 for 300 ms"
   std::string outcome;  // "passes", "not tried", or how the run fails instead
 };
 
 struct ShrinkResult {
-  // Why the run cannot be shrunk. Empty if shrinking was successful.
+  // An error message if the run was not accepted for shrinking, for example because it does not
+  // fail at all. Empty on success.
   std::string error;
   SeedReport before;  // how the original run ended
   SeedReport after;   // how the shrunken run ended
@@ -62,8 +63,8 @@ struct ShrinkResult {
   // True if the failing run cannot be made any smaller: removing any one fault, operation or
   // network error makes the failure disappear. False if the time ran out before this was certain.
   bool minimal = false;
-  // A warning for the user if the original run hung, but shrinking could not confirm that the
-  // shrunken run hangs too. Otherwise empty.
+  // A warning for the user if the original run hung, but it could not be confirmed that the
+  // simplified run hangs too. Otherwise empty.
   std::string warning;
   std::vector<Without> without;  // one for each remaining fault and noise event
   uint64_t run_count = 0;        // the number of runs that shrinking took

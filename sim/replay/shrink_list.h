@@ -16,18 +16,17 @@ std::vector<Item> thinned(const std::vector<Item>& items, size_t step) {
   return kept;
 }
 
-// Says how thoroughly reduce_list() shortens a list. It tries to remove smaller and smaller parts
-// of the list. With kCoarse, it stops at parts of about a sixteenth of the list. With kOneMinimal,
-// it continues down to single items.
+// Says how thoroughly reduce_list() shortens a list. That function first tries to remove large
+// parts of the list, then smaller and smaller ones. With kCoarse, the smallest parts are about a
+// sixteenth of the list. With kOneMinimal, they are single items.
 enum class Thoroughness : bool { kCoarse, kOneMinimal };
 
-// Removes as many items from the list as possible, and returns true if it removed any. It calls
-// `serves` with each shorter list to ask whether that list is good enough, for example whether the
-// run still fails. By default, it continues until no single item can be removed. This guarantee
-// needs a deterministic `serves`.
+// Removes as many items from the list as possible, and returns true if it removed any. The callback
+// `serves` says whether a shorter list is good enough, for example whether the run still fails.
+// With kOneMinimal and a deterministic `serves`, every item that remains is needed.
 //
-// The last items are tried first, because items are usually events, and late events have fewer
-// consequences.
+// The function tries to remove the last items first, because items are usually events, and late
+// events have fewer consequences.
 // REQUIRES: `serves` would return true for the original list. This is not checked.
 template <class Item, class Serves>
 bool reduce_list(std::vector<Item>& items, Serves serves,
@@ -39,8 +38,8 @@ bool reduce_list(std::vector<Item>& items, Serves serves,
   }
   bool reduced = false;
   // First try a shortcut: keep only every 64th item of the list, then every 32nd, and so on. This
-  // often works, because it may not matter which items remain. For example, reproducing a bug may
-  // take a few increments, but any few will do.
+  // often works, because it may not matter which items remain. For example, a bug may appear after
+  // any three increments, whichever they are.
   for (size_t step = 64; step >= 2; step /= 2) {
     if (items.size() < 2 * step) continue;
     std::vector<Item> kept = thinned(items, step);

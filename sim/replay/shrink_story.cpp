@@ -1,5 +1,5 @@
-// After a failing run has been cut down to what the failure needs, this code writes it as a
-// scenario file that a person can read from top to bottom.
+// Writes a failing simulator run as a scenario file that a person can read from top to bottom. The
+// run has already been simplified, so it contains only what is needed to cause the failure.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -19,9 +19,9 @@ using google::protobuf::FieldDescriptor;
 using ProtoMessage = google::protobuf::Message;
 
 constexpr size_t kColumnsMax = 100;
-// The generated scenario file begins with a comment that describes the run. The comment lists at
-// most this many operations, plus any that the violation mentions. It also lists at most this many
-// disturbed messages, such as lost or delayed ones.
+// Limits the length of the description at the top of a generated scenario file. The description
+// lists at most this many operations, plus any that the violation mentions. It also lists at most
+// this many network errors, such as lost messages.
 constexpr size_t kToldMax = 20;
 
 // Returns true if the clients of this run choose their operations at random. They do this if the
@@ -93,10 +93,11 @@ std::vector<size_t> told_operations(const RunSpec& spec, const std::string& mess
 }
 
 // Describes the run in words: its faults, operations and network errors, in the order in which they
-// happen. If there are many operations, it describes only the first kToldMax, and those that are
-// named in `message`, the description of the violation.
+// happen. `message` is the error message with which the run failed. To keep the text short,
+// operations after the first kToldMax are described only if `message` mentions them.
 std::string course_text(const RunSpec& spec, const std::string& message) {
-  // Pairs of a time in microseconds and a description of what happens at this time.
+  // The events of the run, each as a pair of its time in microseconds and a sentence that describes
+  // it.
   std::vector<std::pair<int64_t, std::string>> steps;
   for (const Fault& fault : spec.plan) {
     steps.emplace_back(fault.trigger().at_ms() * 1000,

@@ -97,9 +97,9 @@ std::vector<int64_t> rounder_values(int64_t value, int64_t unit) {
   if (value % (1000 * unit) == 0) return values;
   for (const int64_t step : {1000, 500, 100, 50, 10, 5, 1}) {
     const int64_t grain = step * unit;
-    // Stop if `value` is already a multiple of `grain`. The remaining grains are smaller, so they
-    // cannot make it any rounder. For example, there is no point in rounding 300 to a multiple of
-    // 100, 50 or 10.
+    // Stop if `value` is already a multiple of `grain`, because the rest of the loop would only
+    // produce numbers that are less round. For example, 300 may be rounded to a multiple of 500,
+    // but there is no point in trying multiples of 100, 50 or 10.
     if (value % grain == 0) break;
     const int64_t below = value / grain * grain;
     const bool nearer_above = value - below > grain / 2;

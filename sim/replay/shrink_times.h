@@ -30,8 +30,9 @@ struct TimeField {
   std::function<void(int64_t)> set;
   int64_t unit = 1;  // 1 if the field is in milliseconds, 1000 if it is in microseconds
 };
-// Returns a getter and a setter for each time value in `spec`, such as the start of a fault. The
-// order is always the same. `spec` must outlive the result, which refers to it.
+// Returns a getter and a setter for each time value in the description of a run, such as the start
+// of a fault. For the same `spec`, they are always listed in the same order. They point into
+// `spec`, so `spec` must outlive them.
 std::vector<TimeField> time_fields(RunSpec& spec);
 
 // Returns round numbers that could replace `value`, the roundest first. For 1234 ms, these include

@@ -155,9 +155,10 @@ class Verdicts(unittest.TestCase):
         for counter_number in range(20 if os.environ.get("TALLY_SANITIZE") else 60):
             for exit_code, history in histories.items():
                 operations = both_signs if counter_number % 2 else AMBIGUOUS
-                # Exit code 1 means a violation, so this history gets wrong answers for several
-                # counters, from number 17 (an arbitrary choice) onwards. The output must always
-                # name the first of them, however many threads the checker uses.
+                # One history must make the checker report a violation (exit code 1). In this
+                # history, all counters from number 17 onwards get wrong answers. The number is
+                # arbitrary. The output must always name counter 17, however many threads the
+                # checker uses.
                 if exit_code == 1 and counter_number >= 17:
                     operations = STALE if counter_number % 3 else both_signs[:3]
                 if exit_code == 4 and counter_number % 5 == 3:
@@ -207,8 +208,9 @@ class Verdicts(unittest.TestCase):
     def test_every_unknown_says_why(self):
         chain = [unknown(10 * i + k, 1, 0, 2 ** k, upper=10**9) for i in range(9) for k in range(9)]
         # Build a history that the checker cannot judge in a few search steps. It has 30 increments
-        # that were rejected because the counter was too high. For each one, the checker must search
-        # for unanswered increments that could have raised the counter that far.
+        # that were rejected because they would have exceeded their upper bound. No successful
+        # increment raised the counter that high. So for each rejection, the checker must search for
+        # a cause among the increments whose outcome is unknown.
         for j in range(30):
             chain += [operation(1000 + j, 1, 5, 10 + 2 * j, delta=10**9 - 400 - 37 * j, upper=10**9,
                                 status="rejected", reason="bounds"),
@@ -232,8 +234,9 @@ class Verdicts(unittest.TestCase):
 
     def test_clock_error_widens_intervals(self):
         # In the history STALE, an increment returns at time 10, but a get that begins at time 20
-        # does not see it. This is allowed only if the two may have overlapped. That needs a clock
-        # error of at least 5, since 10 + 5 = 20 - 5.
+        # does not see it. This is allowed only if the two may have overlapped. With a clock error
+        # of 5, the increment may really have returned at 15, and the get may have begun at 15. An
+        # error of 4 is not enough.
         self.assertEqual(run(STALE, "--max-clock-error", "4").returncode, 1)
         self.assertEqual(run(STALE, "--max-clock-error", "5").returncode, 0)
 
@@ -283,8 +286,9 @@ class Output(unittest.TestCase):
         said = run(bounded).stdout
         self.assertIn("by their bounds none goes beyond 8: client 1 seq 1", said)
         self.assertNotIn("no unanswered one was sent", said)
-        # Two gets return 5 and then 10. The only increments are three unanswered ones, by 2, 3 and
-        # 3. The first get needs 2 + 3, which leaves too little for the second get.
+        # This history is a violation. Two gets return 5 and then 10, and the only increments are
+        # +2, +3 and +3, all with an unknown outcome. Reaching 5 uses up +2 and +3. The remaining +3
+        # cannot raise the counter from 5 to 10.
         both = [unknown(1, 1, 0, 2), unknown(2, 1, 0, 3), unknown(3, 1, 0, 3), get(4, 1, 1, 2, 5),
                 get(5, 1, 3, 4, 10)]
         said = run(both).stdout
@@ -326,9 +330,9 @@ class Refusals(unittest.TestCase):
         self.refused(bad_name, ":1: unknown field `x?[31m`")
 
     def test_the_first_of_several_is_named(self):
-        # Lines 2, 4 and 6 are wrong, and the error message must name the earliest, line 2. The
-        # checker finds line 6 first, because it begins with the lowest client number, and line 6
-        # belongs to client 1.
+        # Lines 2, 4 and 6 are wrong, and the error message must name the earliest, line 2. This is
+        # not the one that the checker finds first: it examines the clients in order of their
+        # numbers, and client 1 has its error in line 6.
         lines = [add(9, 1, 0, 1, 1, 1), add(9, 1, 2, 3, 1, 2), add(8, 1, 0, 9, 1, 3),
                  add(8, 2, 5, 9, 1, 4), add(1, 1, 0, 1, 1, 5), add(1, 1, 2, 3, 1, 6)]
         self.refused(lines_of(lines) + "oops\n", "history.jsonl:2: client 9", "twice")
@@ -405,8 +409,8 @@ class LongInput(unittest.TestCase):
         cls.directory.cleanup()
 
     def test_is_parsed_and_judged_quickly(self):
-        # The command needs about 0.15 s. The limit is much higher, because the machine may be busy
-        # and sanitizers are slow.
+        # The command needs about 0.15 s. The test allows it far more time, because the machine may
+        # be busy and sanitizers are slow.
         before = os.times()
         result = subprocess.run([TALLYSIM, "check", self.file], capture_output=True, text=True,
                                 check=False)

@@ -111,8 +111,9 @@ TEST(CheckerHandMade, Verdicts) {
   }
 }
 
-// Every explanation of a violation must name the counter, and may only name operations that exist.
-// To print all explanations, set the environment variable TALLY_CHECKER_PRINT.
+// When the checker explains a violation, it must name the counter, and blame only operations that
+// are in the checked history. To print all explanations, set the environment variable
+// TALLY_CHECKER_PRINT.
 TEST(CheckerHandMade, ExplanationsNameTheirOperations) {
   for (const HandMade& entry : hand_made()) {
     if (entry.linearizable) continue;
@@ -200,9 +201,9 @@ TEST(CheckerHandMade, AGapThatTakesThousands) {
   EXPECT_EQ(judge(3 * kThreeCount + 3), Verdict::kViolation) << "1 cannot be left out";
 }
 
-// When the checker runs out of memory, it must give this as the reason why it could not decide.
-// Here, 40 unanswered increments can add up to more different values than fit into the memory
-// limit.
+// When the checker runs out of memory, it must report "unknown" and name memory as the reason.
+// Here, 40 unanswered increments can be combined into so many different sums that the checker
+// cannot store them all.
 TEST(CheckerHandMade, MemoryRunsOutWithAReason) {
   History history;
   for (int64_t i = 0; i < 40; ++i) {
@@ -221,10 +222,10 @@ TEST(CheckerHandMade, MemoryRunsOutWithAReason) {
   }
 }
 
-// The history has 1200 unanswered increments. Another 200 were rejected because the counter was too
-// high. The checker must show that the unanswered increments could have raised the counter enough
-// to cause these rejections. To be fast, it must examine only the rejection that needs the highest
-// counter value, because that value explains all the other rejections, too.
+// The history has 1200 unanswered increments, and 200 increments that were rejected because the
+// counter was too high. The checker must show that the unanswered increments could have raised the
+// counter high enough. It should not need a search for each rejection: the highest counter value
+// that any rejection needs also explains all the others.
 TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   History history;
   for (int64_t i = 0; i < 1200; ++i) {
@@ -249,14 +250,15 @@ TEST(CheckerHandMade, AViolationComesDownToWhatContradicts) {
   const CheckResult result = check_history(lost, {});
   EXPECT_EQ(result.culprits, (std::vector<size_t>{0, 1})) << result.reason;
   EXPECT_TRUE(result.culprits_contradict);
-  // Three increments by 1 all return 1. So the counter must have gone back to 0 twice, but there is
-  // only one decrement. The checker must report all three increments as the culprits.
+  // Three increments each take the counter from 0 to 1. So it must have gone back to 0 twice, but
+  // there is only one decrement. The checker must blame all three increments.
   const History three = parse_history("+1->1 [0,1]; +1->1 [4,5]; -1->0 [2,9]; +1->1 [6,7]");
   EXPECT_EQ(check_history(three, {}).culprits, (std::vector<size_t>{0, 1, 3}));
-  // The counter is 3 and its upper bound is 5, so it is wrong to reject an increment by 1. The
-  // checker blames this rejection. But the rejection alone is no contradiction: only the other
-  // operations, which are not blamed, show that the counter was 3. So `culprits_contradict` must be
-  // false.
+  // In this history, an increment by 1 with the upper bound 5 is wrongly rejected while the counter
+  // is 3. The checker blames only the rejection.
+  //
+  // `culprits_contradict` says whether the blamed operations prove the violation without the
+  // others. Here it must be false, because only the other operations show that the counter was 3.
   const History forced = parse_history("+3->3 [0,1]; rej+1<=5>=3 [5,6]; +2->5 [8,9]");
   const CheckResult late = check_history(forced, {});
   EXPECT_EQ(late.verdict, Verdict::kViolation);
@@ -272,8 +274,8 @@ TEST(CheckerHandMade, AViolationComesDownToWhatContradicts) {
       << found.reason;
 }
 
-// Every counter is judged independently. If one counter is a violation and another is undecided,
-// the verdict is a violation.
+// The checker judges every counter independently. If it finds a violation on one counter, it must
+// report that violation, even if it cannot reach a verdict on another counter.
 TEST(CheckerHandMade, CountersAreIndependent) {
   History history = parse_history("+2->2 [0,9]; -1->1 [0,9]; +1->2 [0,9]; -2->0 [0,9]");
   History other = parse_history("+1->1 [0,1]; get->0 [2,3]");

@@ -18,8 +18,9 @@ constexpr int64_t kMin = std::numeric_limits<int64_t>::min();
 constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
 
 // Decides by brute force whether the operations of one counter are linearizable, by trying every
-// order. To save time, it continues from each set of applied operations only once. For example, "A,
-// B" and "B, A" leave the counter at the same value, so what can follow them is the same.
+// order. To save time, it remembers which sets of operations led nowhere. For example, if no valid
+// order begins with "A, B", it also gives up after "B, A", because both leave the counter at the
+// same value.
 class CounterOracle {
  public:
   CounterOracle(std::vector<Operation> ops, const CheckOptions& options)
@@ -28,8 +29,8 @@ class CounterOracle {
   bool accepts() { return visit(0, options_.initial); }
 
  private:
-  // Returns true if operation i was answered. Every linearization must then contain the operation.
-  // An operation without an answer may have had no effect, so a linearization may leave it out.
+  // Returns true if operation i was answered. Every valid order of the operations must then include
+  // it. An operation without an answer may have had no effect, so a valid order may leave it out.
   bool mandatory(size_t i) const { return ops_[i].status != Status::kUnknown; }
 
   // Returns true if operation i returned before operation j was invoked.
@@ -52,8 +53,9 @@ class CounterOracle {
     return true;
   }
 
-  // Returns true if there is a valid order for the remaining operations. `done` has a bit set for
-  // each operation that was already executed, and `value` is the counter's value after them.
+  // Returns true if the operations that are not in `done` can be executed in an order that explains
+  // their answers. `done` has one bit set for each operation that was already executed. `value` is
+  // the counter's value at this point.
   bool visit(size_t done, int64_t value) {
     if (visited_[done]) return false;
     visited_[done] = true;
@@ -82,12 +84,12 @@ struct Shape {
   std::vector<int64_t> deltas;
   int64_t ambiguous_percent = 0;
   int64_t get_percent = 0;
-  // The kind of bounds that increments have:
+  // Chooses which bounds on the counter's value the generated increments carry:
   // - 0: none
-  // - 1: all increments share one bound: an upper one if they count up, a lower one if they count
-  //   down
-  // - 2: all increments share a lower and an upper bound
-  // - 3: each increment has its own bounds
+  // - 1: the same single bound for all: an upper bound if they count up, a lower bound if they
+  //   count down
+  // - 2: the same lower and upper bound for all
+  // - 3: separate bounds for each increment
   int64_t bounds = 0;
   int64_t lower = kMin;
   int64_t upper = kMax;
@@ -131,9 +133,10 @@ std::vector<int64_t> draw_deltas(TestRandom& random) {
   return deltas;
 }
 
-// Chooses settings for generating random operations that resemble those of the simulator's clients.
-// All increments have the same sign, and set the same limit on the counter's value. Each size of
-// increment is a multiple of the previous one, as in 1, 10 and 100.
+// Chooses the settings for a random history that imitates the simulator's clients:
+// - All increments have the same sign.
+// - All increments have the same bound for the counter's value.
+// - Each size of increment is a multiple of the next smaller one, as in 1, 10 and 100.
 Shape draw_simulator_shape(TestRandom& random) {
   static const std::vector<std::vector<int64_t>> kChains = {{1, 10, 100}, {1, 2, 4}, {1, 3, 9},
                                                             {1, 10},      {2, 4, 8}, {5}};

@@ -34,12 +34,12 @@ bool agrees(const TestCase& small) {
   return result.verdict == (accepted ? Verdict::kOk : Verdict::kViolation);
 }
 
-// Returns a copy of the history for testing `culprits`, the operations that the checker blames for
-// a violation. If the checker is right, their answers alone are enough to make the copy a
-// violation.
+// Returns a copy of the history in which only the `culprits` keep their answers. The culprits are
+// the operations that the checker blames for a violation. If it blames the right ones, the copy is
+// still a violation.
 //
-// So only the culprits keep their answers. Other increments that may have changed the counter stay
-// in the copy, but with an unknown outcome. All remaining operations are removed.
+// Other increments that may have changed the counter stay in the copy, but with an unknown outcome.
+// All remaining operations are removed.
 TestCase with_only_culprits(const TestCase& small, const std::vector<size_t>& culprits) {
   TestCase open = small;
   open.history.clear();
@@ -125,8 +125,8 @@ TEST(CheckerOracle, AgreesOnSmallHistories) {
     }
   }
   set_check_handler(handler_before);
-  // The comparison only means something if both verdicts are common: between a quarter and three
-  // quarters of the random histories must be linearizable.
+  // This test is only useful if it gives the checker many correct histories and many incorrect
+  // ones. So between a quarter and three quarters of the random histories must be correct.
   EXPECT_GT(accepted_count, count / 4);
   EXPECT_LT(accepted_count, count / 4 * 3);
   // The checker cannot always name the operations that contradict each other. But it must do so for

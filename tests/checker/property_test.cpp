@@ -255,7 +255,7 @@ TEST(CheckerLongHistories, BothSignsFromLinesInNoOrder) {
     op.counter.push_back('c');
     op.delta = i % 2 == 0 ? 3 : -2;
     op.value = i / 2 + (i % 2 == 0 ? 3 : 1);
-    // Groups of four operations are invoked at the same time.
+    // Every 10 ns, four new operations are invoked at the same moment.
     op.invoke_ns = 10 * (i / 4 - kCount / 8);
     op.return_ns = op.invoke_ns + 9;
     history.push_back(op);
@@ -271,8 +271,8 @@ TEST(CheckerLongHistories, BothSignsFromLinesInNoOrder) {
 
 // The checker must accept a correct history even if it runs short of memory. This history has so
 // many possible orders that the search has to forget states that it has already visited. The test
-// checks the history twice: with the default memory limit, and with only 6 MiB. With less memory,
-// the search also keeps fewer points to backtrack to.
+// runs the checker with the default memory limit, and then with only 6 MiB. The second run is
+// harder, because the search can also store fewer points to backtrack to.
 TEST(CheckerLongHistories, ManyOrdersToForget) {
   TestRandom random(7);
   History history;

@@ -39,8 +39,9 @@ class CheckerStates : public testing::Test {
   void SetUp() override {
     next_.clear();
     space_.make_start(direct_);
-    // Let the checker's search apply both unanswered increments, +1 and -1, so that the counter is
-    // back at 0. Keep the resulting state in detour_.
+    // Prepare two search states in which the counter is 0. The state in direct_ has applied no
+    // increments. The state in detour_, built here, has applied both unanswered increments, +1 and
+    // -1.
     detour_ = direct_;
     space_.expand_closure(detour_, 0);
     keep_from(detour_, 1, kClassCount);
@@ -99,9 +100,10 @@ CounterOps ops_behind_three(int64_t last_invoke) {
   return ops;
 }
 
-// Runs one step of the checker's search on four increments: three by 1 that have no answer, and one
-// that took the counter from 3 to 5. The last increment by 1 is invoked at the time `last_invoke`.
-// Returns 1 if the search finds a valid order for them, and 0 if it does not.
+// Runs one step of the checker's search, and returns the number of valid orders that it finds: 1 or
+// 0. The history has an increment from 3 to 5 that returns at time 10. Before that, three
+// unanswered increments by 1 must take the counter from 0 to 3. The last of the three is invoked at
+// `last_invoke`, which may be too late.
 size_t several_lead_up(int64_t last_invoke) {
   const CounterOps ops = ops_behind_three(last_invoke);
   const CheckOptions options;
@@ -125,8 +127,8 @@ size_t several_lead_up(int64_t last_invoke) {
 
 TEST(CheckerDirectedSteps, EqualOnesAreUsedTogether) {
   EXPECT_EQ(several_lead_up(0), 1u);
-  // The increment from 3 to 5 is answered at time 10. By then, the three increments by 1 must have
-  // raised the counter to 3. So the last of them may begin at time 10, but no later.
+  // Three unanswered increments by 1 must raise the counter to 3 before an increment from 3 to 5
+  // returns at time 10. So the third increment by 1 may be invoked at time 10, but not at time 11.
   EXPECT_EQ(several_lead_up(10), 1u);
   EXPECT_EQ(several_lead_up(11), 0u);
 }

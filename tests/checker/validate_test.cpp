@@ -51,9 +51,9 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   EXPECT_EQ(validate_history(history), "");
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) is open");
-  // A client's operations must not overlap. Operation 0 begins at time 0 and never ends, so
-  // operation 1 must come before it. This is possible if operation 1 both begins and ends at time
-  // 0.
+  // A client's operations must not overlap, and operation 0 runs from time 0 forever. That leaves
+  // one valid place for operation 1: it begins and ends at time 0. It then counts as having ended
+  // before operation 0 began.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");
@@ -135,8 +135,8 @@ TEST_F(VerifyLinearization, RefusesEverythingElse) {
 }
 
 TEST_F(VerifyLinearization, RefusalsHaveTheirTimeToo) {
-  // The rejected increment ends at exactly the time at which the read begins. So the two operations
-  // count as concurrent, and the read may take effect first.
+  // Operation 3 returns at time 6, exactly when operation 1 is invoked. The two then count as
+  // concurrent, so an order that puts 1 before 3 is valid.
   history_[3].return_ns = 6;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
   history_[3].return_ns = 5;
@@ -147,10 +147,10 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // verify_linearization() requires each counter's operations to be listed together, because it
-  // starts from 0 whenever the list moves on to a different counter. The list below increments
-  // counter A, moves on to counter B, and then reads 0 from A. It must be rejected, or the wrong
-  // answer 0 would look correct.
+  // verify_linearization() must reject a list that returns to an earlier counter. The function
+  // tracks only one counter's value, and resets that value to 0 whenever the counter changes. The
+  // list below increments counter A, moves on to counter B, and then reads 0 from A. After the
+  // reset, this wrong answer would look correct.
   history_[1].value = 0;
   expect_wrong({0, 3, 1}, "do not stand together");
 }
