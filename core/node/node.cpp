@@ -166,7 +166,10 @@ void Node::take_inbox() {
     } else if (auto* response = std::get_if<ClientResponse>(&envelope.message)) {
       requests_.on_leader_answer(envelope.from, *response);
     } else if (!is_client(envelope.from) && can_apply_entries(envelope)) {
-      parts_.inputs.emplace_back(Received{node_of(envelope.from), std::move(envelope.message)});
+      // Fill in the input in its final place, because moving a Message is slow.
+      auto& received = std::get<Received>(parts_.inputs.emplace_back(std::in_place_type<Received>));
+      received.from = node_of(envelope.from);
+      received.message = std::move(envelope.message);
     }
   }
   inbox_.clear();

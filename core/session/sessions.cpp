@@ -106,7 +106,9 @@ void Sessions::end(Capture::Map::iterator session) {
 }
 
 void Sessions::add(uint64_t number, Session&& session) {
-  rehash(number, session);
+  session.id_hash = draw(static_cast<uint64_t>(HashKind::kSession), number, session.secret.high,
+                         session.secret.low);
+  rehash(session);
   schedule_expiry(number, session);
   sessions_.emplace(number, std::move(session));
 }
@@ -128,7 +130,7 @@ void Sessions::execute(const LogCommand& request, LogIndex index, StateMachine& 
   session.expires_at = later(now_, session.timeout_ns);
   forget_answers_before(request.first_outstanding, session);
   answer_request(request, session, machine, answer);
-  rehash(found->first, session);
+  rehash(session);
 }
 
 void Sessions::answer_request(const LogCommand& request, Session& session, StateMachine& machine,
@@ -143,7 +145,7 @@ void Sessions::answer_request(const LogCommand& request, Session& session, State
   if (place.sequence == sequence) return place.remembered.repeat(request.command, answer);
   place.sequence = sequence;
   place.remembered.execute(now_, request.command, answer.index, machine);
-  session.answers_hash += hash_of(place);
+  add_hash(place, session);
   answer = place.remembered.answer;
 }
 
@@ -154,7 +156,7 @@ void Sessions::forget_answers_before(uint64_t first_outstanding, Session& sessio
   for (uint64_t i = 0; i < count; ++i) {
     Place& place = session.place_of(session.first_outstanding + i);
     if (place.sequence == 0) continue;
-    session.answers_hash -= hash_of(place);
+    session.answers_hash -= place.hash;
     place = Place();  // also frees the memory of a long reply
   }
   session.first_outstanding = first_outstanding;
@@ -174,14 +176,15 @@ void Sessions::make_place_for(uint64_t sequence, Session& session) {
   }
 }
 
-uint64_t Sessions::hash_of(const Place& place) {
-  return draw(static_cast<uint64_t>(HashKind::kAnswer), place.sequence, place.remembered.hash());
+void Sessions::add_hash(Place& place, Session& session) {
+  place.hash =
+      draw(static_cast<uint64_t>(HashKind::kAnswer), place.sequence, place.remembered.hash());
+  session.answers_hash += place.hash;
 }
 
-void Sessions::rehash(uint64_t number, Session& session) {
+void Sessions::rehash(Session& session) {
   hash_sum_ -= session.hash;
-  session.hash = draw(static_cast<uint64_t>(HashKind::kSession), number, session.secret.high,
-                      session.secret.low, session.first_outstanding, session.timeout_ns,
+  session.hash = draw(session.id_hash, session.first_outstanding, session.timeout_ns,
                       session.expires_at.value(), session.answers_hash);
   hash_sum_ += session.hash;
 }
@@ -228,7 +231,7 @@ bool Sessions::load(std::string_view item) {
     if (!reader.ok()) break;
     next_sequence = place.sequence + 1;
     make_place_for(place.sequence, session);
-    session.answers_hash += hash_of(place);
+    add_hash(place, session);
     session.place_of(place.sequence) = std::move(place);
   }
   if (!reader.ok()) return false;

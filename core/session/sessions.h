@@ -81,6 +81,7 @@ class Sessions {
   struct Place {
     uint64_t sequence = 0;  // 0: the slot is empty
     Remembered remembered;
+    uint64_t hash = 0;  // what this answer contributes to Session::answers_hash
   };
   struct Session {
     // Only the client that has opened the session knows this secret. If a request has another
@@ -98,6 +99,7 @@ class Sessions {
     // The stored answers. The answer to sequence number N is in answers[N % answers.size()]. The
     // size is 0 or a power of two, and grows up to kSessionWindow.
     std::vector<Place> answers;
+    uint64_t id_hash = 0;       // the hash of the session's number and secret
     uint64_t answers_hash = 0;  // the sum of the hashes of all remembered answers
     uint64_t hash = 0;          // what this session contributes to hash_sum_
 
@@ -114,7 +116,8 @@ class Sessions {
     auto operator<=>(const Deadline&) const = default;
   };
 
-  static uint64_t hash_of(const Place& place);
+  // Computes the hash of a new answer, and adds it to the hash of the session's answers.
+  static void add_hash(Place& place, Session& session);
   static void write_session(uint64_t number, const Session& session, std::string& item);
   static void forget_answers_before(uint64_t first_outstanding, Session& session);
   static void make_place_for(uint64_t sequence, Session& session);
@@ -123,7 +126,7 @@ class Sessions {
   Capture::Map::iterator find(const SessionId& id);
   void end(Capture::Map::iterator session);
   void schedule_expiry(uint64_t number, const Session& session);
-  void rehash(uint64_t number, Session& session);
+  void rehash(Session& session);
   void add(uint64_t number, Session&& session);
 
   LogTime now_;

@@ -130,7 +130,9 @@ void NeedlessElections::on_gone(const TallyHost& host, NodeId gone) {
 void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   Watched& node = nodes_[host.number()];
   const Raft& raft = host.node().raft();
-  check_votes(host, node, oracles);
+  if (raft.hard_state() != node.hard_state || !host.node().last_notes().empty()) {
+    check_votes(host, node, oracles);
+  }
   if (node.leads_term != Term(0) && !raft.is_leader() && raft.term() == node.leads_term) {
     check_step_down(host, node, oracles);
   }

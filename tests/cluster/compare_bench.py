@@ -32,7 +32,7 @@ REDIS_LEVELS = {
     "Redis protocol, 64 connections x 1: increments per second": (64, 1),
     "Redis protocol, 16 connections x 16: increments per second": (16, 16),
 }
-SEEDS_PER_ROUND = 12
+SEEDS_PER_ROUND = 20
 # Both clusters are replaced with new ones after this many rounds. Otherwise, a cluster that is a
 # little faster by chance would keep its advantage in all rounds.
 ROUNDS_PER_CLUSTER = 25
