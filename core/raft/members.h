@@ -98,9 +98,9 @@ class Members {
   // change. The leader writes the result into the log entry that completes the change.
   Members without_previous() const { return Members(members_); }
 
-  // Returns true if a single log entry may change the members from `before` to this list. A change
-  // takes two entries: the first lists both the old and the new members, and the second only the
-  // new ones. A correct leader never skips either.
+  // Returns true if a single log entry may change the members from `before` to this list. Changing
+  // the voters takes two entries: the first lists both the old and the new members, and the second
+  // only the new ones. A correct leader never skips either.
   bool can_follow(const Members& before) const;
 
   // Returns the largest value that a quorum of the voters has reached. get(id) returns the value of
