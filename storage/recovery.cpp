@@ -240,8 +240,8 @@ bool LogRecovery::check_reach() {
 }
 
 // Prepares a new, empty log to replace the damaged one. Takes the node's term and vote from the
-// newest valid header in the old files. If the damage may have destroyed a newer header, the node
-// cannot know how it last voted, so its vote is set to kForgottenVote.
+// newest valid header in the old files. If there is none, or if a newer header may have been lost,
+// the node cannot know how it last voted. Its vote is then set to kForgottenVote.
 void LogRecovery::prepare_repair(LogTail& tail) {
   for (const SegmentFile& file : files_) {
     if (file.started) see_header({file.number, 0}, file.header.hard_state, 0);

@@ -33,8 +33,8 @@ struct LogTail {
   // The position just after the last complete and valid write to the log. {0, 0} if the log has no
   // file yet.
   LogPosition end;
-  // The size of the last file (segment) of the log. The value is 0 if the next write must begin a
-  // new file: either there is none yet, or a crash has left an unfinished write in the last one.
+  // The size of the segment file in which the log ends. The value is 0 if the next write must begin
+  // a new file: either there is none yet, or a crash has left an unfinished write after `end`.
   uint64_t capacity = 0;
   // Segment files are numbered, and this is the highest number so far. If the next file was created
   // in advance and is still unused, it does not count (see `has_spare`).

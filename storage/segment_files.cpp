@@ -66,8 +66,8 @@ void SegmentFiles::prepare_spare(const LogPosition& log_end) {
 // zeros before it is used, because a file that does not grow is faster to sync.
 //
 // Writing all the zeros at once could delay a sync of the log by almost a second, so they are
-// written little by little as the log grows. The aim is to have the next file ready when the
-// current one is about half full.
+// written little by little as the log grows. The aim is to have the next file ready when the log
+// has used about half of the room that it had in the current one.
 bool SegmentFiles::spare_is_due(const LogPosition& log_end) const {
   if (log_end.segment > last_number_) return true;
   const uint64_t left = segment_bytes_ - std::min(segment_bytes_ - 1, resumed_at_);

@@ -38,8 +38,8 @@
 namespace tally {
 
 // Returns how many bytes are reserved at the end of each segment file, so that elections still work
-// when the disk is full. This space is only for what an election writes: the term, the vote, and
-// the new leader's no-op entry.
+// when the disk is full. A batch may use this space only if it has no entries, such as a new term
+// and vote, or if its only entry is a no-op.
 constexpr uint64_t segment_reserve_bytes(uint64_t segment_bytes) {
   constexpr uint64_t kMost = uint64_t{64} << 10;  // enough for some hundred hard states
   return segment_bytes / 4 < kMost ? segment_bytes / 4 : kMost;
@@ -70,11 +70,12 @@ class Wal final : public Storage, private DiskClient {
   Recovered recover(const Identity& expected, StorageClient* client) override;
 
   // Writes `write` to the log, and tells the StorageClient when it is durable. Once a disk call has
-  // failed, all later writes fail too.
+  // failed, all later writes fail too, and change nothing.
   //
   // A write that fits into one batch is atomic: after a crash, recovery finds all of it or nothing.
-  // A larger write is split into several batches (see batch_bytes_max), and a crash may lose the
-  // later ones. Even then, the surviving new entries are never followed by old entries that the
+  // A batch is limited by batch_bytes_max, and by the size of a segment without its reserve (see
+  // segment_reserve_bytes()). A larger write is split into several batches, and a crash may lose
+  // the later ones. Even then, the surviving new entries are never followed by old entries that the
   // write was meant to replace.
   void write(const StorageWrite& write) override;
 
@@ -108,7 +109,7 @@ class Wal final : public Storage, private DiskClient {
   // and the disk hands it back at the end. At most one call with one of these three tokens is in
   // flight at a time.
   enum Token : DiskToken { kLogWrite = 1, kLogSync, kRefusal };
-  // One disk write, which contains a batch of log entries. If it is the first write to a segment
+  // One disk write, which contains one batch of records. If it is the first write to a segment
   // file, it begins with the file's header. The bytes to write start at buffer_[begin].
   struct Part {
     LogPosition at;

@@ -412,8 +412,8 @@ int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags&
   return operate(flags, cluster, Client::Execute{.command = command, .identity = keyed},
                  [&](const CtlClient& client, const Client::Done& done, bool refused) {
                    // If the cluster has no room for another idempotency key, send the increment
-                   // again without one. Do this only if tallyctl has generated the key itself. A
-                   // key that the user has given is never dropped.
+                   // again without one. Do this only for a key that tallyctl has generated, which
+                   // is recognised by its prefix. The user did not ask for such a key.
                    if (done.reason == Reason::kKeysFull && done.outcome == Outcome::kNotApplied &&
                        inc.key.starts_with(kOwnKeyPrefix)) {
                      return operate(flags, cluster, Client::Execute{command}, tell_value);

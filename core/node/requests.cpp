@@ -13,9 +13,9 @@ namespace {
 // bytes together, the entry is full, and the next command begins a new one.
 constexpr size_t kEntryBytes = 16 << 10;
 
-// Each read makes the node check that its state is up to date. If no read arrives for this many
-// election timeouts, the node makes the check without a read. So it can still tell clients how old
-// its state may be (see ask_for_read_index()).
+// A read normally makes the node check that its state is up to date. If no read arrives for this
+// many election timeouts, the node makes the check without a read. So it can still tell clients how
+// old its state may be (see ask_for_read_index()).
 constexpr int kUpToDateTimeouts = 10;
 
 // After this many election timeouts without a leader, a node refuses requests with the reason
@@ -118,8 +118,9 @@ std::string Requests::command_error(std::string_view command) const {
 // Returns how many new records, such as counters, `command` can create at most. Returns nullopt if
 // the number of all records could then exceed record_count_max.
 //
-// On the leader, this number includes the records that accepted commands will create once they are
-// applied. On a follower, it is only an estimate, because the follower's state may be out of date.
+// On the leader, the number of all records includes the records that accepted commands will create
+// once they are applied. On a follower, it is only an estimate, because the follower's state may be
+// out of date.
 std::optional<uint64_t> Requests::records_to_add(std::string_view command) const {
   const uint64_t used = node_.state.machine().record_count() + awaited_record_count_;
   const uint64_t room =
@@ -147,8 +148,8 @@ bool Requests::answer_follower(Endpoint from, const ClientRequest& request) {
 // must apply the log before it answers. Two kinds of read do not wait:
 // - If the client asks only for a state that includes the entry `at_least`, and this node has
 //   applied that entry, it answers at once.
-// - If there is no leader to ask (`can_confirm` is false), the read gets stale data if the client
-//   accepts that, and is refused otherwise.
+// - If no leader is known, or the request must not be forwarded to it, `can_confirm` is false. The
+//   read then gets stale data if the client accepts that, and is refused otherwise.
 void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_confirm) {
   WaitingRead read;
   read.client = client;

@@ -180,9 +180,9 @@ class Requests {
   // checks happen even if no client is reading, so that the node can later tell clients how old its
   // data may be (see ask_for_read_index()).
   Time ask_at_ = Time::min();
-  // The last time at which this node is known to have applied all committed writes, or Time::min()
-  // if there is no such time. The node uses it to tell a client how far out of date a read may be
-  // (ClientResponse::age).
+  // This node's state is known to include everything that was committed before this time.
+  // Time::min() if no such time is known yet. The node uses it to tell a client how far out of date
+  // a read may be (ClientResponse::age).
   Time up_to_date_at_ = Time::min();
   std::deque<Forward> forwards_;
   // The last leader that this node has known, which may be this node itself. A follower forwards

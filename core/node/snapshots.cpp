@@ -86,6 +86,7 @@ Time Snapshots::deadline(Time now) const {
   Time deadline = kNever;
   // Wake up when it is time for the next snapshot. If that time has already passed, waking up would
   // not help: something else is delaying the snapshot, such as an earlier one that is not finished.
+  // The snapshot is not forgotten, because every wake-up checks whether it can begin.
   if (due_at_ > now) deadline = due_at_;
   if (node_.storage.is_full()) deadline = std::min(deadline, std::max(room_due_at_, now));
   return deadline;

@@ -95,7 +95,8 @@ class StorageClient {
   virtual ~StorageClient() = default;
   // Called when the current write has reached the disk (`durable` is true), or when the storage has
   // failed (`durable` is false). A failure can be reported even while no write is under way. The
-  // node must then stop, because nobody knows what the disk contains.
+  // node must then stop, because nobody knows what the disk contains. The storage accepts no
+  // further write.
   virtual void on_storage_done(bool durable, const std::string& error) = 0;
   // Called when write_piece() or finish_snapshot() has completed.
   // - If `ok` is true after finish_snapshot(), the snapshot is durable and was read back without

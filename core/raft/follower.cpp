@@ -72,7 +72,8 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
 //
 // Other answers repeat the request's `round` and `sent_at`, which a leader takes as proof that this
 // node follows it. This answer leaves them out, because the old leader may be re-elected before the
-// answer arrives, and would then be misled.
+// answer arrives, and would take them as proof for its new term. It could then answer reads without
+// the support of a quorum.
 void Raft::refuse_stale_term(NodeId from, Term stale) {
   note(NoteKind::append_refused_stale_term, from, stale.value(), term().value());
   send_durable(from, AppendReply{.term = term(),
@@ -253,8 +254,9 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
 
 // Returns true if this node may acknowledge entries now. It must wait in two cases:
 // - The current term is not on disk yet.
-// - A snapshot has replaced the log in memory, but not yet on disk. A crash could then bring back
-//   the old log, and the node would not notice that it has lost entries that it had acknowledged.
+// - A snapshot has replaced the log in memory, but not yet on disk. If the node crashed now and the
+//   snapshot file were damaged, it would restart from the old log. It would not notice that it has
+//   lost entries that it had acknowledged.
 bool Raft::may_acknowledge() const {
   const auto is_reset = [](const Persisting& write) { return write.reset; };
   return durable_hard_state_.term == term() && !persist_owed_.reset &&
@@ -264,14 +266,16 @@ bool Raft::may_acknowledge() const {
 // Tells the leader that its log and this node's log match up to the index `verified`. If `request`
 // contains entries, the answer is delayed until they are on disk.
 //
-// A heartbeat contains no entries and is answered at once, so that a node with a slow disk does not
-// seem dead. That answer confirms only the entries that are already on disk.
+// A heartbeat contains no entries and is answered at once (if may_acknowledge() allows it), so that
+// a node with a slow disk does not seem dead. That answer confirms only the entries that are
+// already on disk.
 void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
   const bool may_answer = may_acknowledge();
   if (durable_index_ < verified || !may_answer) {
     // The answer must wait for the disk. A single acknowledgement will later answer all waiting
     // appends. It must repeat the heartbeat round and the sending time of the newest one, so
-    // remember only the highest values.
+    // remember only the highest values. Values from different leaders are never mixed, because a
+    // new term resets acknowledge_owed_.
     owed_round_ = acknowledge_owed_ ? std::max(owed_round_, request.round) : request.round;
     owed_sent_at_ = acknowledge_owed_ ? std::max(owed_sent_at_, request.sent_at) : request.sent_at;
     acknowledge_owed_ = true;

@@ -11,9 +11,9 @@
 namespace tally {
 namespace {
 
-// A leader tries to hand leadership over to a node with a higher priority. If this fails, it pauses
-// before it tries again. The first pause takes kYieldPauseMin election timeouts. Each further pause
-// is twice as long as the one before, up to kYieldPauseMax election timeouts.
+// A leader tries to hand leadership over to a node with a higher priority. After each attempt, it
+// pauses before it tries again. The first pause takes kYieldPauseMin election timeouts. Each
+// further pause is twice as long as the one before, up to kYieldPauseMax election timeouts.
 constexpr int kYieldPauseMin = 4;
 constexpr int kYieldPauseMax = 256;
 
@@ -94,7 +94,7 @@ const Raft::Progress* Raft::best_successor() const {
 //
 // Clients must wait during each attempt, and the attempts can keep failing, for example if the
 // follower cannot reach a quorum. So the leader pauses between attempts, and doubles the pause each
-// time.
+// time. After a long time without attempts, it starts with the shortest pause again.
 void Raft::maybe_yield() {
   const auto is_preferred = [&](const Progress& each) { return each.priority > priority(); };
   if (std::none_of(leading_->followers.begin(), leading_->followers.end(), is_preferred)) return;
@@ -641,7 +641,8 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
 // leader waits only if it does not need the follower for a quorum. More entries collect meanwhile,
 // so the follower syncs its disk less often (see RaftConfig::deferral).
 //
-// The wait ends early if a heartbeat is due or leadership is being handed over.
+// The wait ends early if a heartbeat is due, because the follower may need the entries to answer a
+// read. It also ends if leadership is being handed over.
 bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
   if (!progress.deferred || progress.state != Progress::State::kPipeline ||
       progress.next_index > log_.last_index()) {

@@ -144,9 +144,9 @@ struct Leadership {
   // round to check that it still leads (thesis §6.4). Followers copy the number into their answers,
   // so the leader can tell when a quorum has answered this round.
   uint64_t read_round = 0;
-  // True if the leader has just begun a new round of heartbeats (read_round) for waiting reads. It
-  // must then send a heartbeat to every follower at once, so that they can confirm that it still
-  // leads.
+  // True if the leader has just begun a new round of heartbeats (read_round), for a read or a
+  // repair. It must then send a heartbeat to every follower at once, so that they can confirm that
+  // it still leads.
   bool read_round_new = false;
   std::deque<PendingRead> pending_reads;
 

@@ -153,9 +153,9 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);
   }
-  // Handle proposals after on_time(), so that a leader whose clock has jumped forward steps down
-  // first. Otherwise, it would give the new entries timestamps far in the future, and sessions
-  // would expire too early.
+  // Handle proposals after on_time(), so that a leader steps down first if it was paused for long
+  // or its clock has jumped forward. Otherwise, it would give the new entries timestamps far in the
+  // future, and sessions would expire too early.
   for (Input& input : inputs) {
     if (auto* propose = std::get_if<Propose>(&input)) on_propose(*propose);
   }
@@ -358,9 +358,9 @@ void Raft::forget_members_after(LogIndex last) {
   while (members_at_.back().index > last) members_at_.pop_back();
 }
 
-// Records that the current leader may hold a lease: for the duration `lease`, it may answer reads
-// without asking the other nodes. If this node takes over, it commits nothing until the lease ends,
-// because the old leader's reads would miss the new commits.
+// Records that the current leader or an earlier one may hold a lease: for the duration `lease`, it
+// may answer reads without asking the other nodes. If this node takes over, it commits nothing
+// until the lease ends, because the old leader's reads would miss the new commits.
 //
 // `lease` comes from a message that may be forged, so it is limited to one election timeout. No
 // real lease is longer.

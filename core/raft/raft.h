@@ -618,10 +618,9 @@ class Raft {
   // straight back to it.
   Time unfit_until_ = Time::min();
 
-  // Collects what must be written to disk while Raft handles the current input. finish_step()
-  // passes it to the caller in Output::persist. It starts with a request to write the term and the
-  // vote (`hard_state`), because the values that the node has read at start-up may not be durable
-  // yet.
+  // Collects what must be written to disk because of the current step. finish_step() passes it to
+  // the caller in Output::persist. It starts with a request to write the term and the vote
+  // (`hard_state`), because the values that the node has read at start-up may not be durable yet.
   Output::Persist persist_owed_{.hard_state = true};
   // The number of the newest persist request (see Output::persist).
   uint64_t persist_number_ = 0;

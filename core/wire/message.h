@@ -57,15 +57,15 @@ struct AppendRequest {
   Time sent_at;
   // The remaining time of the lease, during which a leader may answer reads without asking a quorum
   // (see RaftConfig::lease). It covers the leases of earlier leaders, too. If the receiver is
-  // elected, it must wait this long before it commits. Otherwise, an old leader could answer reads
-  // with outdated values. 0: no leader uses a lease.
+  // elected, it must not commit until this much time has passed since it received this message.
+  // Otherwise, an old leader could answer reads with outdated values. 0: no leader uses a lease.
   Duration lease{};
   // A follower with a damaged log asks the leader to repair it, by sending an id in
   // AppendReply::repair. The leader repeats that id here. 0: the follower needs no repair.
   uint64_t repair = 0;
-  // For a follower with a damaged log: the repair is complete once the follower has stored the
-  // leader's log up to this index. The index covers everything that was committed when the follower
-  // reported the damage.
+  // For a follower with a damaged log: the repair is complete once the follower has durably stored
+  // the leader's log up to this index. The index covers everything that was committed when the
+  // follower reported the damage.
   //
   // 0: the index is not known yet. An outdated leader could choose too low an index, so a quorum
   // must first confirm that the sender still leads.
@@ -156,8 +156,8 @@ enum class Outcome : uint8_t {
   // a command if it uses the same session and sequence number, because the nodes then execute the
   // command only once.
   kUnknown = 2,
-  // The request was refused, and repeating it will not help. This attempt has changed nothing.
-  // `reason` says why it was refused.
+  // The request was refused, and this attempt has changed nothing. `reason` says why. Repeating the
+  // request helps only if the cause is temporary, as with kSessionsFull.
   kRejected = 3,
 };
 
@@ -295,7 +295,7 @@ struct ExecuteOnceRequest {
   Bytes command;
   // The client's IP address, so that the nodes can limit the number of idempotency keys per
   // address. The client cannot choose this value: the first node that receives the request
-  // overwrites it. 0: no limit applies.
+  // overwrites it. 0: the limit per address does not apply.
   Origin origin = {};
 };
 
@@ -338,8 +338,8 @@ struct QueryRequest {
 // the log up to the read index.
 struct ReadIndexRequest {
   // The follower's current term. By sending it, the follower promises that it has not voted in any
-  // later term, which helps the leader to confirm that it still leads. The follower sends 0 if it
-  // cannot promise this, because its log is damaged or its term is not on disk yet.
+  // later term. This helps a leader of the same term to confirm that it still leads. The follower
+  // sends 0 if it cannot promise this, because its log is damaged or its term is not on disk yet.
   Term term = {};
 };
 
@@ -392,9 +392,9 @@ struct ClientResponse {
   uint64_t request_id = 0;
   Outcome outcome = Outcome::kOk;
   Reason reason = Reason::kNone;
-  // For a write: the index of the log entry that contains the command. For a read: the index of the
-  // last entry that the node had applied when it answered. 0: the request was refused before it
-  // reached the log.
+  // For a write: the index of the log entry at which the command was executed or refused. For a
+  // read: the index of the last entry that the answer takes into account. 0: the request was
+  // refused before it reached the log.
   LogIndex index = {};
   // The term of the log entry at `index`, or 0 if the node has already removed this entry from its
   // log. A client can send `term` and `index` with a later query, to demand an answer that is at
@@ -406,7 +406,7 @@ struct ClientResponse {
   // The age is 0 for a linearizable read, and kAgeUnknown if the node does not know it.
   Duration age = {};
   // Only for linearizable reads: true if the leader skipped asking a quorum whether it still leads.
-  // It may do so during a lease, a short time after each commit (see RaftConfig::lease).
+  // It may do so only while it has a lease (see RaftConfig::lease).
   bool by_lease = false;
   // What the state machine has answered.
   std::string reply = {};

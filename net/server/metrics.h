@@ -47,7 +47,7 @@ class Metrics {
  public:
   // Must be called for each request that arrives. `of_client` is false if another node has
   // forwarded the request. `now` is a function that reads the clock. To save time, the clock is
-  // read only for the first request since the last on_step().
+  // read only for the first request since the last on_step() in which `kept` was false.
   template <class Clock>
   void on_request(bool of_client, const Clock& now) {
     request_count_ += of_client;

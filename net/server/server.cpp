@@ -21,8 +21,8 @@ namespace {
 // A starting node waits up to this long for answers from its peers. They can tell it if its disk
 // was wiped or restored from an old backup.
 constexpr Duration kAskPeersMax = std::chrono::seconds(2);
-// If a disk sync blocks the event loop for longer than this, a second thread takes over the loop,
-// so that heartbeats are not delayed. The takeover happens after twice this time at the latest.
+// If a disk sync blocks the event loop for long, a second thread takes over the loop, so that
+// heartbeats are not delayed. It waits at least this long, and at most twice as long.
 constexpr Duration kSyncPatience = std::chrono::milliseconds(10);
 // If a sync on the thread of the event loop takes longer than this, the disk is considered slow.
 // Worker threads then execute all syncs for some time.

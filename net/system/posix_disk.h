@@ -105,9 +105,8 @@ class PosixDisk final : public Disk, private Watcher {
   // Returns false if the sync took so long that another thread has taken over the event loop.
   // REQUIRES: has_held_sync() and threads.may_block(). The calling thread runs the event loop.
   bool sync_here(LoopThreads& threads);
-  // Returns true if a disk operation has completed on the event loop's own thread. Such an
-  // operation does not wake the loop, so the caller must call deliver() to have the completion
-  // reported.
+  // Returns true if a disk operation has completed on the event loop's own thread, and has not been
+  // reported yet. Such an operation does not wake the loop, so the caller must call deliver().
   bool has_news() const { return has_news_; }
 
   // The number of operations whose completion was not reported yet.

@@ -417,8 +417,8 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
 // Returns the time at which this node gives up its current attempt to connect to `peer`. Normally,
 // this is kHandshakeTimeout after the attempt began.
 //
-// A DNS lookup can be slow, so it gets kLookupTimeout instead. It gets unlimited time if the peer
-// has no other address to try.
+// A DNS lookup can be slow, so it gets kLookupTimeout instead. It needs a limit because the name
+// may be a false one from an attacker. It gets unlimited time if the peer has no other address.
 Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
   // Several Raft groups may share this connection. Once the peer has accepted the handshake of any
   // of them, the connection works, so do not time out. This group's handshake may just be queued
@@ -539,7 +539,7 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     net::Refusal refusal = reply.refusal();
     // REFUSAL_LEFT_BEHIND says that the group has continued without this node, and makes this node
     // stop. An impostor could abuse this. So believe it only if the reply contains the id of the
-    // peer's data directory, which outsiders do not know. Otherwise, treat it as an ordinary
+    // peer's data directory, which outsiders should not know. Otherwise, treat it as an ordinary
     // refusal.
     if (refusal == net::REFUSAL_LEFT_BEHIND && (known == 0 || reply.directory_id() != known)) {
       refusal = net::REFUSAL_UNKNOWN_NODE;

@@ -154,7 +154,8 @@ class Transport final : public Network, private PortUser {
   void tell_progress(uint64_t batch);
   // Returns how many writes this node has made to its log, according to its peers, or 0 if no peer
   // knows. The peers learn this number through tell_progress(). It reveals lost data: if a peer
-  // remembers 50 writes, but the log contains only 40, ten writes are missing.
+  // remembers 50 writes, but the log contains only 40, ten writes are missing. A peer cannot invent
+  // a number, because the node signs each number that it reports.
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.

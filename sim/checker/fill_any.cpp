@@ -76,9 +76,9 @@ struct Pass {
   // with +2 is another.
   size_t choice_max;
   // How many recent increments the search considers when it looks for some that add up to a jump in
-  // the counter's value. With 64, it considers the last 64 that were invoked before the jump. This
-  // saves time and is usually enough, because most increments take effect soon after they are
-  // invoked.
+  // the counter's value. With 64, it uses only the deltas of the last 64 that were invoked before
+  // the jump. This saves time and is usually enough, because most increments take effect soon after
+  // they are invoked.
   //
   // The last increment of a sum is exempt from this limit. For example, if the sum is still 3 short
   // of the jump, any unused increment by 3 will do, however old.
@@ -101,8 +101,8 @@ struct Part {
   uint32_t count;
 };
 // A combination of increments that adds up to one jump in the counter's value. For a jump by 12,
-// this could be one increment by 10 and two increments by 1. The vector has one element for each
-// delta, and the largest delta comes first.
+// this could be one increment by 10 and two increments by 1. The largest delta comes first. Several
+// elements may have the same delta.
 using Choice = std::vector<Part>;
 
 // One frame on the stack of the backtracking search. Each frame deals with one jump in the
@@ -294,8 +294,8 @@ class AnyFiller {
   }
 
   // Records a dead end, so that the search need not explore it again. At a dead end, the search has
-  // found no usable increments that add up to the current jump in the counter's value. The record
-  // names this jump, and the increments that earlier jumps had already used up.
+  // found no way to explain both the current jump in the counter's value and all later jumps. The
+  // record names the current jump, and the increments that earlier jumps had already used up.
   //
   // The records only save time. So the function adds no more once there are kDeadEndCountMax of
   // them, or once they take half of the allowed memory.
@@ -468,7 +468,7 @@ class AnyFiller {
   // Prepares the search for increments that add up to `amount`. Fills candidates_ with the sizes of
   // the available increments below `amount`, largest first. For example, if `amount` is 10 and
   // increments by 3, 7 and 12 are available, the candidates are 7 and 3. To save time, only the
-  // most recently invoked increments are considered. `pass.recent_max` says how many.
+  // sizes of the most recently invoked increments are considered. `pass.recent_max` says how many.
   //
   // Returns an upper limit for the number of increments in such a sum, or 0 if there are no
   // candidates.
@@ -628,7 +628,7 @@ class AnyFiller {
   std::vector<Frame> frames_;
   // The situations in which the search has already failed, so that it need not explore them again.
   // Each entry consists of:
-  // - the rise of the counter at which the search got stuck, as an index into stages_, and
+  // - the rise of the counter from which the search found no solution, as an index into stages_,
   // - how many increments of each size it had used before that rise, from the smallest size to the
   //   largest.
   std::set<std::pair<size_t, std::vector<uint32_t>>> dead_ends_;

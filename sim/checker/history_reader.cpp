@@ -431,8 +431,8 @@ Conflict find_overlap(const History& history) {
 }
 
 // Finds two operations of one client that have the same sequence number, or that overlap in time.
-// If there are several such pairs, returns the one whose second operation comes earliest in the
-// file.
+// If there are several such pairs, returns the one that somebody who reads the file from the top
+// would see first (see Conflict::last()).
 Conflict find_conflict(const History& history) {
   const Conflict duplicate = find_duplicate(history);
   const Conflict overlap = find_overlap(history);

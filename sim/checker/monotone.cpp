@@ -257,7 +257,7 @@ Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& bud
 
 // Appends the counter's operations to `order`, in a sequence that explains all the answers to the
 // clients. The sequence is built in three steps:
-// 1. Sort the successful operations by the value that they returned.
+// 1. Sort the successful operations by the value that the counter had before them.
 // 2. Wherever the value jumps, insert the unanswered increments that make up the difference.
 // 3. Insert each refused increment at a point where it would have taken the counter out of bounds.
 void MonotoneSolver::write(Linearization& order) const {

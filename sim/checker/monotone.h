@@ -1,5 +1,5 @@
 // The linearizability check for a counter that only grows or only falls. The increments must be all
-// positive or all negative, apart from those that are known to have failed.
+// positive or all negative, apart from those that were rejected or are known to have failed.
 #pragma once
 
 #include "sim/checker/budget.h"

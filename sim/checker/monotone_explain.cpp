@@ -138,8 +138,8 @@ std::string MonotoneSolver::explain_goal(const Stage& stage) {
 }
 
 // Describes how the counter got the value stage.from, for use in an error message. Returns the text
-// of the successful operation that produced this value, or "its starting value" if the counter
-// began with it.
+// of the last successful operation before `stage`, which may be a read. Returns "its starting
+// value" if there is no such operation.
 std::string MonotoneSolver::explain_from(const Stage& stage) {
   if (stage.item == 0) return "its starting value";
   why_.blame(item(stage.item - 1).index);

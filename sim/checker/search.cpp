@@ -310,7 +310,7 @@ class Search {
     return true;
   }
 
-  // Returns the cost that a new search state must stay below, because the search keeps only the
+  // Returns the cost that a new search state should not exceed, because the search keeps only the
   // `width` cheapest states in `layer`. For example, if `width` is 3 and the states cost 0, 1, 2
   // and 5, the result is 2. There is no limit while `layer` has fewer than `width` states.
   //

@@ -94,9 +94,9 @@ struct AmbiguousClass {
 // The `_begin` and `_count` fields say which part of each vector belongs to this state.
 struct State {
   int64_t value = 0;
-  // The earliest return time among the operations that have not been applied yet. The search may
-  // apply an operation next only if it was invoked by this time. For example, if an unapplied
-  // operation returned at time 100, it must come before one that was invoked at time 120.
+  // The earliest return time among the answered operations that have not been applied yet. The
+  // search may apply an operation next only if it was invoked by this time. For example, if an
+  // unapplied operation returned at time 100, it must come before one that was invoked at time 120.
   int64_t limit = 0;
   // The sum of the return times of the successful increments that this state has applied, scaled
   // down to prevent an overflow.

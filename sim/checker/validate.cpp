@@ -99,7 +99,7 @@ size_t first_duplicate(const History& history, std::vector<size_t>& order) {
 
 // Finds two operations of the same client that overlap in time. Returns their positions in the
 // history, the greater one first, or (kNone, kNone) if there are none. If it finds several such
-// pairs, it returns the smallest, for example (5, 4) rather than (7, 2).
+// pairs, it returns one whose greater position is lowest, so that the first error is reported.
 // REQUIRES: `order` contains all positions in the history. The function sorts it.
 std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size_t>& order) {
   auto end_of = [&](size_t index) {

@@ -44,7 +44,7 @@ std::vector<Fault> without_repeats(const Fault& fault);
 
 // Chooses a follower for each target with the role RANDOM_FOLLOWER, and stores the choice in
 // Target::pick. This is done in advance, so that no random choices are needed during the run. The
-// choice depends on the seed and the fault's id.
+// choice depends on the seed and the fault's id. A target that already has a `pick` keeps it.
 void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
 // Chooses at random which nodes the simulator repairs and reconnects at the end of a run, to test

@@ -64,9 +64,9 @@ Scenario swarm_scenario();
 //   the name of the failed check, and says what was different.
 void apply_expectations(const Scenario& scenario, RunResult& result);
 
-// Returns a scenario that describes this run completely, and leaves nothing to chance. It lists all
-// parameters and all faults. It also lists the nodes that must work again in the last phase of the
-// run, when the faults are over.
+// Returns a scenario that repeats this run. It lists all parameters and all faults. It also lists
+// the nodes that must work again in the last phase of the run, when the faults are over. Other
+// choices, such as the delays of messages, still come from the seed, which the scenario includes.
 Scenario spelled_out(const RunSpec& spec);
 // Converts the scenario to text that parse_scenario() can read.
 std::string scenario_text(const Scenario& scenario);

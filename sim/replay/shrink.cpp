@@ -875,7 +875,7 @@ class Shrinker {
 
   // Tries to make each fault simpler to describe, in these ways:
   // - Stop the fault from affecting the clients.
-  // - Drop a network fault's list of peers, so that it simply cuts its nodes off from all others.
+  // - Drop a network fault's list of peers, so that it acts on the links to all other nodes.
   // - Let the fault act on fewer nodes.
   // - Replace a partition that comes and goes (FLAP) with a single unbroken one.
   void simpler_faults() {

@@ -1,5 +1,5 @@
 // Writes a failing simulator run as a scenario file that a person can read from top to bottom. The
-// run has already been simplified, so it contains only what is needed to cause the failure.
+// run has already been simplified by shrink().
 #include <fmt/format.h>
 
 #include <algorithm>

@@ -253,7 +253,8 @@ void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
 
 // Called when a leader has stepped down without seeing a newer term. Reports a violation unless it
 // had a good reason: no quorum was answering it, its disk was slow or full, or it was removed from
-// the group. `node` describes the leader before it stepped down.
+// the group. The check is skipped if a follower has reported a damaged log. `node` describes the
+// leader before it stepped down.
 void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
                                         Oracles& oracles) const {
   if (node.has_damaged_follower || !is_answered(host, node)) return;

@@ -248,7 +248,7 @@ bool TallyHost::request_members(std::vector<Member> members, std::string& refusa
 
 // Returns the node's current priority for becoming the leader. The priorities change at random
 // during a run, to test that a leader hands over to a voter with a higher priority. They stop
-// changing when the simulator stops injecting faults.
+// changing at the time `duration_ms`, so they are fixed during the final test of progress.
 uint64_t TallyHost::priority() const {
   const int64_t period_ms = env_.params.raft().priority_ms();
   if (period_ms == 0) return RaftConfig().priority;

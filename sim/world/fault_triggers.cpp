@@ -54,7 +54,7 @@ void FaultRunner::count_note(const Host& host, NoteKind kind) {
 
 // Checks the faults that are waiting for a condition such as "node 2 leads". If the condition is
 // true now, adds the fault to due_, so that it will begin. If the fault's deadline has passed,
-// cancels the fault. Called after each event.
+// cancels the fault. Called after each event while there are such faults.
 void FaultRunner::check_conditions() {
   if (stopped_) return;
   for (size_t position = 0; position < ongoing_.size(); ++position) {

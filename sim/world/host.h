@@ -120,9 +120,9 @@ class Host : public tally::Clock, private SimDiskHost {
   // Returns true if the fault NEW_DISK has replaced this host's data directory, and the group has
   // not yet made the new node a voter. Such a node does not count towards a quorum.
   virtual bool is_replaced() const { return false; }
-  // Returns the entry for this host's node in `members`, or null if there is none. A node that
-  // starts with a replacement disk counts as a new node, although it has the same id. So an entry
-  // from before the replacement does not match.
+  // Returns the entry for this host's node in `members`, or null if there is none. By default, the
+  // same id is enough for a match. In Tally, a node that starts with a replacement disk counts as a
+  // new node, although it has the same id. So an entry from before the replacement does not match.
   virtual const Member* find_in(const Members& members) const { return members.find(id()); }
   // Returns true if a node runs here and is not under repair. Only such nodes can form a quorum.
   bool has_whole_node() const { return has_node() && !status().is_repairing; }

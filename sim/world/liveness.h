@@ -77,7 +77,7 @@ class LivenessPhase {
   // been elected, for example because too many nodes were damaged. The run does not fail in this
   // case.
   bool is_excused() const { return excused_; }
-  // Among the hosts that the simulator has repaired at the end of the run, returns the one whose
+  // Among the hosts that must make progress at the end of the run (healed_), returns the one whose
   // node has applied the most log entries. The clients' answers are checked against this node's
   // final state, because the other nodes may lag behind.
   const Host& most_applied() const;

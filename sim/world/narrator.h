@@ -72,14 +72,14 @@ class Narrator {
   // if a CHECK failed later, the trace would wrongly blame the node that ran last.
   void end_event() { acting_ = kNobody; }
 
-  // Call this when a node or client has sent a message. Only two kinds of messages appear in the
-  // trace:
+  // Call this when a node or client has sent a message. This function reports only two kinds of
+  // messages, and leaves out requests that a node forwards:
   // - A request from a client gets its own line.
   // - A successful answer from a node gets no line of its own. It is mentioned in the line that
   //   says what the node has just done.
   void sent(VirtualTime at, const Packet& packet);
-  // Call this for every message that has arrived or was lost. The message is added to the Story,
-  // the run's record for reports, but gets no line in the trace.
+  // Call this for every message that has arrived or was lost. Adds the message to the Story, the
+  // run's record for reports. This function writes no line to the trace.
   void message_ends(VirtualTime at, const Packet& packet, MessageType type, VirtualTime sent_at,
                     MessageFate fate);
   // Call this when a message was lost at the moment of sending. Pass false for `by_chance` if a

@@ -343,8 +343,9 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   SimClient& client = clients_[number];
   const auto& response = std::get<ClientResponse>(envelope.message);
   // The client with the highest number, the prober, tests whether the nodes can still commit
-  // entries. A rejection proves this just as well as a success, because a command is rejected only
-  // when its committed entry is applied.
+  // entries. A rejection counts as a success, because the state machine refuses a command only
+  // after its commit. This assumes that no node rejects the prober's command before that, as it
+  // would reject a malformed one.
   const bool prober = number + 1 == clients_.size();
   const bool decided = response.outcome == Outcome::kOk || response.outcome == Outcome::kRejected;
   if (prober && decided) probe_done_ = true;

@@ -63,7 +63,7 @@ class SimClients {
   // command to them. The prober gives up after `limit`.
   void probe(Duration limit, std::vector<NodeId> nodes);
   // Returns true if the nodes have committed the test command that probe() sent. A rejection counts
-  // too, because a command is rejected only when it is executed, which is after its commit.
+  // too, because the state machine refuses a command only after its commit.
   bool probe_done() const { return probe_done_; }
 
   void on_receive(uint32_t client, const Envelope& envelope);

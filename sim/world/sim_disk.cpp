@@ -14,8 +14,8 @@ namespace {
 // The other bits are a sequence number, which keeps the id unique when the position is reused.
 constexpr uint64_t kSlotBits = 16;
 constexpr uint64_t kSlotMask = (uint64_t{1} << kSlotBits) - 1;
-// A run fails if a node has this many unfinished disk calls. A correct node has only a few. Without
-// the limit, a node whose calls multiply would go unnoticed for a long time.
+// A run fails if a node has more unfinished disk calls than this. A correct node has only a few.
+// Without the limit, a node whose calls multiply would go unnoticed for a long time.
 constexpr uint64_t kCallsInFlightMax = 4096;
 static_assert(kCallsInFlightMax <= kSlotMask);
 

@@ -203,9 +203,9 @@ class SimNetwork {
   // How many messages the network has corrupted on purpose, to test whether the receivers notice
   // it.
   uint64_t corrupted_count() const { return corrupted_count_; }
-  // Returns a record of each message that the network has lost, delayed, duplicated or corrupted at
-  // random. The list leaves out the effects of overloaded links, and of planned faults such as
-  // partitions.
+  // Returns a record of each message that the network has lost, delayed, duplicated or corrupted,
+  // at random or because of force(). The list leaves out the effects of overloaded links, and of
+  // planned faults such as partitions.
   const std::vector<Noise>& noise() const { return noise_; }
   // Converts a recorded loss, delay, duplication or corruption of a message into a NoiseEvent.
   // Calling force() with this NoiseEvent in another run disturbs the same message in the same way.
@@ -241,8 +241,8 @@ class SimNetwork {
     // flight. The other faults drop only new messages.
     int hard_cuts = 0;
     Duration slow_by{0};
-    // The arrival time of the last message that was sent on this link. If the link keeps messages
-    // in order, the next message must not arrive before this time.
+    // The arrival time of the last message that was sent on this link with `in_order` (see
+    // deliver()). The next such message must not arrive before this time.
     VirtualTime last_delivery{};
     // For a link with limited bandwidth: when it will have transmitted all messages that are
     // waiting now.

@@ -190,7 +190,7 @@ class Story {
   // each of these events.
   std::vector<uint64_t> events_that_tell(std::string_view text) const;
   // Returns, for each host and each client, which event happened there last. Events are identified
-  // by their numbers, and 0 means that none has happened there.
+  // by their numbers, and 0 means that none has happened there. The hosts come first in the vector.
   const std::vector<uint64_t>& last_events() const { return last_; }
   uint64_t event_count() const { return happened_.size(); }
 

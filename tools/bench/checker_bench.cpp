@@ -323,8 +323,8 @@ std::vector<Family> kinds(bool broken) {
 }
 
 // Returns the settings of all histories to measure. There is one for each combination of the kind
-// of history, the number of clients, and the share of unanswered operations. Combinations that
-// `options` excludes are left out.
+// of history, the number of clients, and the share of increments with an unknown outcome.
+// Combinations that `options` excludes are left out.
 std::vector<Family> selected(const BenchOptions& options) {
   std::vector<Family> families;
   for (const bool broken : {false, true}) {
@@ -380,7 +380,7 @@ std::string cell(const Measured& measured, Verdict expected) {
 
 // Prints a table of the checker's running times. Each row is one kind of history (see kinds()). The
 // columns have titles such as "20 clients, 1%", which means that 20 clients took part and 1% of the
-// operations have an unknown outcome.
+// increments have an unknown outcome.
 void print_table(const BenchOptions& options, bool broken) {
   std::string head = broken ? "| deltas, one applied twice |" : "| deltas |";
   std::string rule = "|---|";

@@ -13,9 +13,9 @@ namespace tally::tools {
 struct BenchOptions {
   uint64_t clients = 16;  // each client has its own session and its own connections
   uint64_t pipeline = 1;  // the number of operations that each client has in flight
-  // How many operations all clients together start per second. They keep to this rate however
-  // slowly the answers arrive. 0 means no fixed rate: each client starts its next operation when an
-  // earlier one has ended.
+  // How many operations all clients together should start per second. If all clients are busy, an
+  // operation starts late, and the wait counts as latency. 0 means no fixed rate: each client
+  // starts its next operation when an earlier one has ended.
   uint64_t rate = 0;
   uint64_t seconds = 10;     // the duration of the benchmark
   uint64_t operations = 0;   // end after this many operations; 0: no limit

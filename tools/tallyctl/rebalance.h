@@ -6,9 +6,10 @@
 
 namespace tally::tools {
 
-// Spreads the leaders of all Raft groups evenly over the nodes in `cluster`, by handing over
-// leadership where necessary. Then prints how many groups each node leads, and returns the exit
-// code of tallyctl. --timeout-ms applies to each group separately.
+// Asks the nodes in `cluster` which Raft groups they host. Spreads the leaders of these groups more
+// evenly over the members that can lead, by handing over leadership. Then prints how many groups
+// each node leads, and returns the exit code of tallyctl. --timeout-ms applies to each group
+// separately.
 int rebalance_command(const ClusterFlags& flags, const Cluster& cluster);
 
 }  // namespace tally::tools

@@ -26,7 +26,8 @@ struct SweepOptions {
   uint64_t wall_ns_max = 0;  // stop after this much real time; 0 means no limit
   // The directory for the output files. If it is empty, no files are written. Each failed run is
   // saved there, so that it can be repeated. The results are written to sweep.json in the same
-  // directory. The option `json` affects only what is printed, not this file.
+  // directory, or to a file such as sweep-3-8.json for part 3 of 8. The option `json` affects only
+  // what is printed, not this file.
   std::string out_directory;
   bool json = false;
   bool stop_at_first = false;  // stop at the first violation

@@ -40,8 +40,8 @@ std::string refusal(const Server& server, evhttp_request* request) {
     return fmt::format("This server answers only requests to {}:{}.", kLoopback, server.port);
   }
   // Refuse requests from the pages of other web sites: the Origin header must name this server.
-  // Only a GET request may lack the header, because browsers omit it when a page fetches from its
-  // own server.
+  // Only a GET request may lack the header, because browsers omit it when a page sends a GET
+  // request to its own server.
   const bool is_post = evhttp_request_get_command(request) == EVHTTP_REQ_POST;
   const std::string origin = header(request, "Origin");
   if ((is_post || !origin.empty()) && origin != "http://" + host) {

@@ -2,7 +2,8 @@
 //
 // The server listens only on the loopback address. But other websites that are open in the user's
 // browser can still send requests to it. To keep them out, the server refuses:
-// - requests whose Host header is not this server's address,
+// - requests whose Host header is not this server's address, because an attacker could make another
+//   host name point to the loopback address,
 // - requests whose Origin header names another site,
 // - POST requests that have no Origin header, or do not contain JSON.
 #pragma once
