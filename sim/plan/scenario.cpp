@@ -340,6 +340,7 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
     const std::optional<Scenario> story = draw_story(seed);
     if (story && make_run_spec(*story, seed, assignments, spec).empty() &&
         make_system(spec.params) == nullptr) {
+      spec.begins_like = story->name();
       return {};
     }
   }
@@ -355,6 +356,7 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
                  fmt::format("seed is {}; it must lie within 0 .. {}", scenario.seed(), kSeedMax));
   }
   spec.seed = seed;
+  spec.begins_like.clear();
   Params base = scenario.swarm() ? draw_params(seed) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;

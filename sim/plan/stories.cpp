@@ -135,6 +135,7 @@ std::optional<Scenario> draw_story(uint64_t seed) {
   CHECK(error.empty(), "{}", error);
 
   Scenario story;
+  story.set_name(read.name());
   *story.mutable_params() = calm_params();
   story.mutable_params()->MergeFrom(read.params());
   const Params drawn = draw_params(seed);

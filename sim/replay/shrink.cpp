@@ -9,6 +9,7 @@
 #include <charconv>
 #include <set>
 
+#include "core/draw.h"
 #include "sim/foreign/fit_plan.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -238,6 +239,13 @@ class Shrinker {
     for (uint64_t other = 1; other <= seeds && !gave_up_; ++other) {
       RunSpec reseeded = candidate;
       reseeded.seed = other;
+      // A fault that damages a disk names a byte. With fewer operations, the files are shorter, and
+      // the old number selects an unrelated byte. So try other bytes, too.
+      for (Fault& fault : reseeded.plan) {
+        if (other % 2 == 0 && fault.has_place()) {
+          fault.set_place(static_cast<int64_t>(draw(other, 0) >> 16));
+        }
+      }
       if (accept(reseeded)) return true;
     }
     return false;
@@ -588,6 +596,26 @@ class Shrinker {
     accept_change([](RunSpec& spec) { spec.params.mutable_workload()->set_keys_max(1); });
   }
 
+  // A fault may wait until a certain entry is committed, such as entry 60. It would never begin if
+  // earlier commands were simply removed. So this step removes commands, and lowers the number of
+  // the entry by one for each of them.
+  void lower_awaited_commits() {
+    step_ = "log indexes";
+    for (size_t position = 0; position < best_.plan.size(); ++position) {
+      const int64_t index = best_.plan[position].trigger().when().committed();
+      if (index == 0 || best_.operations.size() < kManyOperations) continue;
+      std::vector<ClientOperation> operations = best_.operations;
+      const int64_t commands = count_commands(operations);
+      reduce_list(operations, [&](const std::vector<ClientOperation>& fewer) {
+        const int64_t lowered = index - (commands - count_commands(fewer));
+        return lowered > 0 && !fewer.empty() && accept_change([&](RunSpec& spec) {
+                 spec.operations = fewer;
+                 spec.plan[position].mutable_trigger()->mutable_when()->set_committed(lowered);
+               });
+      });
+    }
+  }
+
   // A request may contain a log index, such as the version of a record or the token of a lock.
   // Removing an earlier command makes this index point at the wrong entry, and the failure
   // disappears. So this step removes commands, and lowers the index by one for each of them. This
@@ -646,6 +674,7 @@ class Shrinker {
     // few_operations() tries to remove most of the clients' operations at once. After it has failed
     // twice, stop calling it, because it is unlikely to succeed later.
     if (few_operations_tries_ < kCoarseRounds && !few_operations()) ++few_operations_tries_;
+    lower_awaited_commits();
     lower_indexes();
     reduce_operations(thoroughness);
     reduce_noise(thoroughness);

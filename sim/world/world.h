@@ -66,6 +66,9 @@ struct RunSpec {
 
   // The members below choose what is recorded. They have no influence on the run.
 
+  // The name of the file in scenarios/ whose faults this random run begins with. Empty for most
+  // runs.
+  std::string begins_like;
   // If true, the run records which event led to which other event, and World::story() returns this
   // record after the run.
   bool explain = false;

@@ -53,6 +53,12 @@ std::vector<uint64_t> seeds_with_faults(size_t count) {
   return seeds;
 }
 
+TEST(Swarm, ARunThatBeginsLikeAScenarioKnowsItsName) {
+  for (uint64_t seed = 1; seed <= 40; ++seed) {
+    EXPECT_EQ(swarm(seed).begins_like.empty(), !draw_story(seed)) << "seed " << seed;
+  }
+}
+
 uint64_t seen(const RunResult& result, NoteKind kind) {
   return result.notes[static_cast<size_t>(kind)];
 }

@@ -47,8 +47,10 @@ std::string identity_text(const RunSpec& spec) {
   for (size_t end = params.find(" } "); end != std::string::npos; end = params.find(" } ", end)) {
     params.replace(end, 3, " }\n  ");  // put each group of parameters on its own line
   }
-  return fmt::format("seed {}, commit {}, {} faults planned\n  {}\n", spec.seed, commit_id(),
-                     spec.plan.size(), params);
+  const std::string origin =
+      spec.begins_like.empty() ? "" : "; begins like the scenario " + spec.begins_like;
+  return fmt::format("seed {}, commit {}, {} faults planned{}\n  {}\n", spec.seed, commit_id(),
+                     spec.plan.size(), origin, params);
 }
 
 std::string identity_json(const RunSpec& spec) {
