@@ -9,7 +9,6 @@
 #include <charconv>
 #include <set>
 
-#include "core/draw.h"
 #include "sim/foreign/fit_plan.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -239,13 +238,6 @@ class Shrinker {
     for (uint64_t other = 1; other <= seeds && !gave_up_; ++other) {
       RunSpec reseeded = candidate;
       reseeded.seed = other;
-      // A fault that damages a disk names a byte. With fewer operations, the files are shorter, and
-      // the old number selects an unrelated byte. So try other bytes, too.
-      for (Fault& fault : reseeded.plan) {
-        if (other % 2 == 0 && fault.has_place()) {
-          fault.set_place(static_cast<int64_t>(draw(other, 0) >> 16));
-        }
-      }
       if (accept(reseeded)) return true;
     }
     return false;
@@ -596,6 +588,19 @@ class Shrinker {
     accept_change([](RunSpec& spec) { spec.params.mutable_workload()->set_keys_max(1); });
   }
 
+  // Replaces random client operations with a list, so that later steps can remove single
+  // operations. make_data() has already tried this. But a list can change the timing a little, so
+  // the first attempt may have failed. This step tries again with the smaller run, and with other
+  // seeds.
+  void list_operations() {
+    if (!best_.operations.empty() || best_.params.workload().clients() == 0) return;
+    step_ = "operations";
+    const RunRecord record = recorded();
+    RunSpec listed = best_;
+    listed.operations.assign(record.operation().begin(), record.operation().end());
+    accept_with_any_seed(listed, seeds_worth_trying());
+  }
+
   // A fault may wait until a certain entry is committed, such as entry 60. It would never begin if
   // earlier commands were simply removed. So this step removes commands, and lowers the number of
   // the entry by one for each of them.
@@ -666,6 +671,7 @@ class Shrinker {
 
   void reduce(Thoroughness thoroughness) {
     silence_noise();
+    list_operations();
     if (best_.operations.size() >= kManyOperations) steady_delays();
     reduce_faults(thoroughness);
     small_log();

@@ -382,15 +382,6 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   EXPECT_EQ(result.spec.operations[1].request(), "delete hosts h2@1");
 }
 
-// Returns a scenario with the given fault and 40 increments, which add 1, 2, 3 and so on.
-std::string forty_increments(std::string_view fault) {
-  std::string text = fmt::format("seed: 1 fault {{ {} }} ", fault);
-  for (int i = 1; i <= 40; ++i) {
-    text += fmt::format("operation {{ client: 0 at_us: {} counter: 'a' add: {} }} ", i * 1000, i);
-  }
-  return text;
-}
-
 TEST(Shrink, LowersTheEntryThatAFaultWaitsFor) {
   // The fake run fails only if the fault waits for the entry of the increment by 40.
   ShrinkHooks hooks;
@@ -400,25 +391,12 @@ TEST(Shrink, LowersTheEntryThatAFaultWaitsFor) {
                        spec.plan[0].trigger().when().committed() == std::ssize(spec.operations);
     return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
   };
-  const std::string text =
-      forty_increments("kind: CRASH trigger { when { committed: 40 } } target { node: 1 }");
+  std::string text =
+      "seed: 1 fault { kind: CRASH trigger { when { committed: 40 } } target { node: 1 } } ";
+  for (int i = 1; i <= 40; ++i) {
+    text += fmt::format("operation {{ client: 0 at_us: {} counter: 'a' add: {} }} ", i * 1000, i);
+  }
   EXPECT_EQ(shrink(spec_of(text), "", hooks).spec.operations.size(), 1u);
-}
-
-TEST(Shrink, DamagesAnotherByteWhenTheLogBecomesShorter) {
-  // In the fake run, each operation takes one byte of the log, and the fault must hit the last
-  // byte. The original number, 39, works only for the original log.
-  ShrinkHooks hooks;
-  hooks.run = [](const RunSpec& spec) {
-    const int64_t bytes = std::ssize(spec.operations);
-    const bool fails = spec.plan.size() == 1 && bytes > 0 &&
-                       spec.plan[0].place() % bytes == bytes - 1 &&
-                       (bytes == 40 || spec.plan[0].place() != 39);
-    return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
-  };
-  const std::string text =
-      forty_increments("kind: BIT_ROT trigger { at_ms: 50 } target { node: 1 } place: 39");
-  EXPECT_LT(shrink(spec_of(text), "", hooks).spec.operations.size(), 8u);
 }
 
 TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
