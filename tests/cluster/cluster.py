@@ -6,6 +6,7 @@
         cluster.ctl("inc", "hits", "5")
 """
 
+import collections
 import functools
 import json
 import os
@@ -78,9 +79,14 @@ def own_ports():
     raise Failure("sixteen other tests use all ports for nodes")
 
 
+# The ports that free_ports() has returned most recently. They may look free only because their
+# nodes have not started yet.
+recent_ports = collections.deque(maxlen=100)
+
+
 def free_ports(count):
     """Returns ports that are free at the moment."""
-    candidates = list(own_ports()[0])
+    candidates = [port for port in own_ports()[0] if port not in recent_ports]
     random.shuffle(candidates)
     ports = []
     for port in candidates:
@@ -90,6 +96,7 @@ def free_ports(count):
             except OSError:
                 continue
         ports.append(port)
+        recent_ports.append(port)
         if len(ports) == count:
             return ports
     raise Failure(f"there are no {count} free ports")
