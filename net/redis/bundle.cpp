@@ -8,10 +8,9 @@ namespace {
 // When a RedisBundle is cleared, buffers of up to this many bytes are kept, so that the next
 // commands need no new allocation. Larger buffers are freed.
 constexpr size_t kKeptBytes = 256;
-// The Redis server limits the number of unfinished increments. A large command takes a larger share
-// of this limit, because the cluster must store its long reply. It counts as one increment, plus
-// one more for every kOperationsPerWeight operations in it. For example, an MGET of 32 counters
-// counts as three increments.
+// The Redis server limits the number of unfinished increments. A large command counts as several
+// increments, because the cluster must store its long reply. Every kOperationsPerWeight operations
+// add one to the count. For example, an MGET of 32 counters counts as 1 + 32 / 16 = 3 increments.
 constexpr size_t kOperationsPerWeight = 16;
 
 void put_value(int64_t value, bool resp3, std::string& out) {

@@ -344,9 +344,9 @@ bool NodeFile::has_left(uint64_t directory_id) const {
   return std::find(left.begin(), left.end(), directory_id) != left.end();
 }
 
-// Writes `content` to the file named NODE, replacing the old file. The copy in memory, content_, is
-// updated only after the new file is durable. Returns an empty string on success, and otherwise an
-// error message.
+// Replaces the node's identity file, whose name is "NODE", with `content`. Once the new file is
+// durable, the function also updates the copy in memory. Returns an error message, or an empty
+// string on success.
 std::string NodeFile::save(const net::NodeFile& content) {
   // Wait for the background write of begin_storing_batches(), if there is one. Otherwise, its older
   // content could overwrite the file that is written here.

@@ -88,9 +88,8 @@ struct FillFailure {
   uint32_t stage = 0;
 };
 
-// Returns true if each delta in `pool` divides the next larger one, as with 1, 10 and 100. This
-// includes the case that all deltas are equal. The fast function fill_chain() works only for such
-// deltas.
+// Returns true if the deltas in `pool` are multiples of each other, such as 1, 10 and 100, or are
+// all equal. The fast function fill_chain() works only for such deltas.
 bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 
 // Finds out which increments in `pool` took effect, although their clients never learned the

@@ -236,9 +236,9 @@ class TallyOracles final : public Oracles {
   std::vector<Watched> nodes_;
   // For each term, the first node that was seen as its leader. There must never be a second one.
   std::map<Term, NodeId> leaders_;
-  // Every entry that has ever appeared in any log. placed_[0] holds the entries with index 1, and
-  // so on. They are used to check log matching: if two logs have an entry with the same index and
-  // term, they must be equal up to that entry.
+  // Every entry that has ever appeared in any log, grouped by index: placed_[0] holds the entries
+  // with index 1. The simulator uses these entries to check Raft's log matching rule. If two logs
+  // have an entry with the same index and term, the logs must be equal up to that entry.
   std::vector<std::vector<Placed>> placed_;
   // All entries that were committed by any node, in order. All other nodes must commit the same
   // entries. The first element is the entry at index 1.
