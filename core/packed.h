@@ -21,11 +21,24 @@
 
 namespace tally {
 
+inline constexpr size_t kPackedNumberBytesMax = 10;
+inline constexpr size_t kPackedBitsBytes = 2 * sizeof(uint64_t);
+
+// These two functions write to a buffer, which must have enough room. They return the end of what
+// they have written. For many values in a row, this is faster than appending each to a string.
+inline char* put_number(uint64_t value, char* out) {
+  for (; value >= 0x80; value >>= 7) *out++ = static_cast<char>(value | 0x80);
+  *out++ = static_cast<char>(value);
+  return out;
+}
+inline char* put_bits(const Bits128& bits, char* out) {
+  put_little_endian(bits.high, out);
+  put_little_endian(bits.low, out + sizeof(uint64_t));
+  return out + kPackedBitsBytes;
+}
+
 inline void put_number(uint64_t value, std::string& out) {
-  while (value >= 0x80) {
-    out.push_back(static_cast<char>(value | 0x80));
-    value >>= 7;
-  }
+  for (; value >= 0x80; value >>= 7) out.push_back(static_cast<char>(value | 0x80));
   out.push_back(static_cast<char>(value));
 }
 
@@ -39,10 +52,9 @@ inline void put_text(std::string_view text, std::string& out) {
 }
 
 inline void put_bits(const Bits128& bits, std::string& out) {
-  const size_t start = out.size();
-  out.resize(start + 2 * sizeof(uint64_t));
-  put_little_endian(bits.high, out.data() + start);
-  put_little_endian(bits.low, out.data() + start + sizeof(uint64_t));
+  char bytes[kPackedBitsBytes];
+  put_bits(bits, bytes);
+  out.append(bytes, sizeof(bytes));
 }
 
 // Reads values in the order in which they were written. The bytes may be damaged or forged. After
@@ -61,7 +73,7 @@ class PackedReader {
       return value;
     }
     uint64_t value = 0;
-    for (size_t i = 0; i < rest_.size() && i < kNumberBytesMax; ++i) {
+    for (size_t i = 0; i < rest_.size() && i < kPackedNumberBytesMax; ++i) {
       const auto byte = static_cast<uint8_t>(rest_[i]);
       value |= uint64_t{byte & 0x7Fu} << (7 * i);
       if ((byte & 0x80) != 0) continue;
@@ -70,7 +82,7 @@ class PackedReader {
       //   long.
       // - If it is the tenth byte, it must be 1, because the first nine already hold 63 of the 64
       //   bits.
-      const bool valid = (byte != 0 || i == 0) && (i + 1 < kNumberBytesMax || byte == 1);
+      const bool valid = (byte != 0 || i == 0) && (i + 1 < kPackedNumberBytesMax || byte == 1);
       if (!valid) break;
       rest_.remove_prefix(i + 1);
       return value;
@@ -96,14 +108,13 @@ class PackedReader {
   }
 
   Bits128 bits() {
-    constexpr size_t kSize = 2 * sizeof(uint64_t);
-    if (rest_.size() < kSize) {
+    if (rest_.size() < kPackedBitsBytes) {
       fail();
       return {};
     }
     const Bits128 bits{get_little_endian<uint64_t>(rest_.data()),
                        get_little_endian<uint64_t>(rest_.data() + sizeof(uint64_t))};
-    rest_.remove_prefix(kSize);
+    rest_.remove_prefix(kPackedBitsBytes);
     return bits;
   }
 
@@ -119,8 +130,6 @@ class PackedReader {
   bool is_complete() const { return ok_ && rest_.empty(); }
 
  private:
-  static constexpr size_t kNumberBytesMax = 10;
-
   std::string_view rest_;
   bool ok_ = true;
 };

@@ -51,7 +51,9 @@ Client::Request& Client::add_request() {
   } else {
     requests_.push_back(std::move(free_.back()));
     free_.pop_back();
-    *requests_.back() = Request{};
+    // This is faster than assigning Request{}, which would build a temporary object and move it.
+    std::destroy_at(requests_.back().get());
+    new (requests_.back().get()) Request;
   }
   requests_.back()->number = ++request_count_;
   return *requests_.back();
@@ -118,7 +120,11 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
   }
   if (finished_count_ == 1 && request.finished) {
     free_.push_back(std::move(*found));
-    requests_.erase(found);
+    if (found == requests_.begin()) {
+      requests_.pop_front();  // the usual case, and faster than erase()
+    } else {
+      requests_.erase(found);
+    }
     finished_count_ = 0;
   }
   settle(now);
@@ -303,7 +309,7 @@ void Client::maybe_open_session() {
 void Client::send(Time now, Request& request) {
   ++request.attempt_count;
   CHECK(request.attempt_count < uint64_t{1} << kAttemptBits);
-  Send out;
+  Send& out = sends_.emplace_back();
   out.to = config_.nodes[node_];
   out.request.request_id = (request.number << kAttemptBits) | request.attempt_count;
   out.request.forward = config_.forward;
@@ -332,7 +338,6 @@ void Client::send(Time now, Request& request) {
   request.wake_at = now + config_.attempt_timeout;
   be_due(request.wake_at);
   if (!request.first_sent_at) request.first_sent_at = now;
-  sends_.push_back(std::move(out));
 }
 
 void Client::try_again(Time now, Request& request, bool at_once) {

@@ -23,6 +23,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
@@ -240,7 +241,7 @@ class Client {
     std::optional<Time> first_sent_at;
   };
 
-  using Requests = std::vector<std::unique_ptr<Request>>;
+  using Requests = std::deque<std::unique_ptr<Request>>;
 
   Request& add_request();
   Requests::iterator find(uint64_t number);
@@ -286,7 +287,7 @@ class Client {
   // The requests that are under way, oldest first.
   Requests requests_;
   // Request objects that can be used again, which saves memory allocations.
-  Requests free_;
+  std::vector<std::unique_ptr<Request>> free_;
   // How many requests in requests_ are finished and must still be removed.
   size_t finished_count_ = 0;
   // True while the client waits for the cluster to open a session for it.

@@ -49,7 +49,8 @@ std::string Counters::command_error(std::string_view command) const {
   if (command.empty()) return "the command is empty";
   while (!command.empty()) {
     Increment increment;
-    std::string error = read_operation(command, increment);
+    if (!take_operation(command, increment)) return "not a command for counters";
+    std::string error = counter_name_error(increment.name);
     if (!error.empty()) return error;
   }
   return {};
@@ -63,7 +64,7 @@ uint64_t Counters::added_record_count(std::string_view command, uint64_t enough)
   if (command.size() / kOperationBytesMin <= enough) return command.size() / kOperationBytesMin;
   uint64_t count = 0;
   Increment increment;
-  while (!command.empty() && read_operation(command, increment).empty()) {
+  while (!command.empty() && take_operation(command, increment)) {
     if (increment.delta != 0 && !counters_.contains(increment.name)) ++count;
   }
   return count;
@@ -74,8 +75,7 @@ bool Counters::apply(LogTime /*time*/, std::string_view command, std::string& re
   size_t failed_count = 0;
   for (; !command.empty(); ++count) {
     Increment increment;
-    const std::string error = read_operation(command, increment);
-    CHECK(error.empty(), "a command in the log is not valid: {}", error);
+    CHECK(take_operation(command, increment), "a command in the log is not valid");
     CounterAnswer answer = add(increment);
     if (increment.wants_name_hash) answer.name_hash = counter_name_hash(increment.name);
     if (answer.error != CounterAnswer::Error::kNone) ++failed_count;
@@ -84,8 +84,12 @@ bool Counters::apply(LogTime /*time*/, std::string_view command, std::string& re
   return count != 1 || failed_count == 0;
 }
 
+auto Counters::find(std::string_view name) -> Capture::Map::iterator {
+  return last_changed_ && (*last_changed_)->first == name ? *last_changed_ : counters_.find(name);
+}
+
 CounterAnswer Counters::add(const Increment& increment) {
-  const auto found = counters_.find(increment.name);
+  const auto found = find(increment.name);
   const int64_t old_value = found == counters_.end() ? 0 : found->second.value;
   int64_t new_value = 0;
   if (__builtin_add_overflow(old_value, increment.delta, &new_value)) {
@@ -123,7 +127,9 @@ void Counters::store(std::string_view name, Capture::Map::iterator found, int64_
   // a counter that does not exist.
   counter.hash = value == 0 ? 0 : draw(counter.name_hash, static_cast<uint64_t>(value));
   hash_sum_ += counter.hash;
+  last_changed_ = found;
   if (value == 0) {
+    last_changed_.reset();
     Capture::Map::node_type node = counters_.extract(found);
     if (free_nodes_.size() < kFreeNodesMax) free_nodes_.push_back(std::move(node));
   }

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,6 +20,11 @@ namespace tally {
 
 class Counters final : public StateMachine {
  public:
+  Counters() = default;
+  // Counters cannot be copied, because last_changed_ points into counters_.
+  Counters(const Counters&) = delete;
+  Counters& operator=(const Counters&) = delete;
+
   // Returns the value of the counter with this name, or 0 if there is no such counter.
   int64_t value(std::string_view name) const;
   // The number of counters. Counters with the value 0 are not stored, so they are not included.
@@ -57,12 +63,16 @@ class Counters final : public StateMachine {
   using Capture = MapCapture<std::string, Counter>;
   class Source;
 
+  Capture::Map::iterator find(std::string_view name);
   CounterAnswer add(const Increment& increment);
   void list(std::string_view prefix, std::string_view after, std::string& reply) const;
   void store(std::string_view name, Capture::Map::iterator found, int64_t value);
 
   // All counters, ordered by name, so that snapshots have the same order on all nodes.
   Capture::Map counters_;
+  // The counter that was changed last, unless it was removed. Often, many commands in a row change
+  // the same counter. They need not search counters_ again.
+  std::optional<Capture::Map::iterator> last_changed_;
   // The memory of removed counters, as elements extracted from the std::map. New counters reuse
   // these elements, which saves allocations if a counter is removed and created again and again. At
   // most kFreeNodesMax are kept.

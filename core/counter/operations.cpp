@@ -75,7 +75,7 @@ void append_operation(const Increment& increment, std::string& command) {
   if (increment.upper) put_signed_number(*increment.upper, command);
 }
 
-std::string read_operation(std::string_view& command, Increment& increment) {
+bool take_operation(std::string_view& command, Increment& increment) {
   PackedReader reader(command);
   const uint64_t flags = reader.number();
   increment.name = reader.text();
@@ -86,10 +86,7 @@ std::string read_operation(std::string_view& command, Increment& increment) {
   if ((flags & kHasUpper) != 0) increment.upper = reader.signed_number();
   increment.wants_name_hash = (flags & kWantsNameHash) != 0;
   command = reader.rest();
-  if (!reader.ok() || flags > (kHasLower | kHasUpper | kWantsNameHash)) {
-    return "not a command for counters";
-  }
-  return counter_name_error(increment.name);
+  return reader.ok() && flags <= (kHasLower | kHasUpper | kWantsNameHash);
 }
 
 std::string get_query(std::string_view name) {
@@ -179,7 +176,9 @@ std::string command_text(std::string_view command) {
   std::string text;
   while (!command.empty()) {
     Increment increment;
-    if (!read_operation(command, increment).empty()) return "a command that is not valid";
+    const bool valid =
+        take_operation(command, increment) && counter_name_error(increment.name).empty();
+    if (!valid) return "a command that is not valid";
     if (!text.empty()) text += ", ";
     text += fmt::format("increment {} by {}", increment.name, increment.delta);
   }

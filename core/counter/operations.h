@@ -123,8 +123,8 @@ void append_counter(const ListedCounter& counter, std::string& reply);
 bool read_list_query(std::string_view query, std::string_view& prefix, std::string_view& after);
 
 // Decodes the first operation in `command` into `increment`, and removes it from `command`.
-// increment.name points into the bytes of `command`, and is not a copy. Returns an error message,
-// or an empty string on success.
-std::string read_operation(std::string_view& command, Increment& increment);
+// increment.name points into the bytes of `command`, and is not a copy. Returns false if the bytes
+// are not an operation. Does not check whether the counter's name is valid.
+bool take_operation(std::string_view& command, Increment& increment);
 
 }  // namespace tally

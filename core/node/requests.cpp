@@ -55,12 +55,12 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       answer_failure(client, request.request_id, Outcome::kRejected, Reason::kBadRequest, error);
       return;
     }
-    const std::optional<uint64_t> added = records_to_add(command->view());
-    if (!added) {
+    const uint64_t room = room_for_records();
+    added_record_count = node_.state.machine().added_record_count(command->view(), room);
+    if (added_record_count > room) {
       answer_failure(client, request.request_id, Outcome::kRejected, Reason::kRecordsFull);
       return;
     }
-    added_record_count = *added;
   }
   // If the table of idempotency keys is full, a follower refuses the request itself. This lets it
   // promise the client that the command was not applied. It could not promise this after
@@ -115,19 +115,15 @@ std::string Requests::command_error(std::string_view command) const {
                      kCommandBytesMax);
 }
 
-// Returns how many new records, such as counters, `command` can create at most. Returns nullopt if
-// the number of all records could then exceed record_count_max.
+// Returns how many more records, such as counters, may be created before the number of all records
+// reaches record_count_max.
 //
 // On the leader, the number of all records includes the records that accepted commands will create
 // once they are applied. On a follower, it is only an estimate, because the follower's state may be
 // out of date.
-std::optional<uint64_t> Requests::records_to_add(std::string_view command) const {
+uint64_t Requests::room_for_records() const {
   const uint64_t used = node_.state.machine().record_count() + awaited_record_count_;
-  const uint64_t room =
-      node_.config.record_count_max - std::min(node_.config.record_count_max, used);
-  const uint64_t added = node_.state.machine().added_record_count(command, room);
-  if (added > room) return {};
-  return added;
+  return node_.config.record_count_max - std::min(node_.config.record_count_max, used);
 }
 
 // Tries to answer a follower's request for a read index at once. Returns true if it has answered.

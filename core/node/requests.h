@@ -125,7 +125,7 @@ class Requests {
   };
 
   std::string command_error(std::string_view command) const;
-  std::optional<uint64_t> records_to_add(std::string_view command) const;
+  uint64_t room_for_records() const;
   bool answer_follower(Endpoint from, const ClientRequest& request);
   void admit_read(Endpoint client, ClientRequest&& request, bool can_confirm);
   void on_read_index(const ClientResponse& response);

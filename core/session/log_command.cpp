@@ -5,9 +5,8 @@
 namespace tally {
 namespace {
 
-void put_session(const SessionId& session, std::string& data) {
-  put_number(session.number, data);
-  put_bits(session.secret, data);
+char* put_session(const SessionId& session, char* out) {
+  return put_bits(session.secret, put_number(session.number, out));
 }
 
 SessionId read_session(PackedReader& reader) {
@@ -57,29 +56,34 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
 }
 
 void append_log_command(const LogCommand& command, std::string& data) {
-  put_number(static_cast<uint64_t>(command.kind), data);
+  char head[kPackedBitsBytes + 6 * kPackedNumberBytesMax];  // enough for the longest kind
+  char* end = put_number(static_cast<uint64_t>(command.kind), head);
+  std::string_view text;
   switch (command.kind) {
     case LogCommand::Kind::kOpenSession:
-      put_bits(command.session.secret, data);
-      put_number(command.timeout_ns, data);
-      put_number(command.session_count_max, data);
-      return;
-    case LogCommand::Kind::kCloseSession: put_session(command.session, data); return;
+      end = put_bits(command.session.secret, end);
+      end = put_number(command.timeout_ns, end);
+      end = put_number(command.session_count_max, end);
+      break;
+    case LogCommand::Kind::kCloseSession: end = put_session(command.session, end); break;
     case LogCommand::Kind::kExecute:
-      put_session(command.session, data);
-      put_number(command.sequence, data);
-      put_number(command.first_outstanding, data);
-      put_text(command.command, data);
-      return;
+      end = put_session(command.session, end);
+      end = put_number(command.sequence, end);
+      end = put_number(command.first_outstanding, end);
+      end = put_number(command.command.size(), end);
+      text = command.command;
+      break;
     case LogCommand::Kind::kExecuteOnce:
-      put_bits(command.key, data);
-      put_number(command.key_lifetime_ns, data);
-      put_number(command.key_count_max, data);
-      put_number(command.origin.value(), data);
-      put_number(command.origin_key_count_max, data);
-      put_text(command.command, data);
-      return;
+      end = put_bits(command.key, end);
+      end = put_number(command.key_lifetime_ns, end);
+      end = put_number(command.key_count_max, end);
+      end = put_number(command.origin.value(), end);
+      end = put_number(command.origin_key_count_max, end);
+      end = put_number(command.command.size(), end);
+      text = command.command;
+      break;
   }
+  data.append(head, static_cast<size_t>(end - head)).append(text);
 }
 
 bool read_log_command(std::string_view& data, LogCommand& command) {
@@ -87,7 +91,7 @@ bool read_log_command(std::string_view& data, LogCommand& command) {
   command.kind = static_cast<LogCommand::Kind>(reader.number());
   switch (command.kind) {
     case LogCommand::Kind::kOpenSession:
-      command.session.secret = reader.bits();
+      command.session = SessionId(0, reader.bits());
       command.timeout_ns = reader.number();
       command.session_count_max = reader.number();
       break;

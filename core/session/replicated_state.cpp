@@ -36,8 +36,8 @@ std::string_view commands_in(const Entry& entry) {
 std::string ReplicatedState::entry_error(const Entry& entry) const {
   if (std::string error = type_error(entry); !error.empty()) return error;
   std::string_view data = commands_in(entry);
+  LogCommand command;
   while (!data.empty()) {
-    LogCommand command;
     if (!read_log_command(data, command)) return "a command does not decode";
     if (command.command.empty()) continue;  // it is not for the state machine
     if (std::string error = machine_->command_error(command.command); !error.empty()) return error;
@@ -59,8 +59,8 @@ std::span<const Answer> ReplicatedState::apply(const Entry& entry) {
   sessions_.set_time(log_time_);
   keys_.set_time(log_time_);
   size_t count = 0;
+  LogCommand command;
   for (; !data.empty(); ++count) {
-    LogCommand command;
     CHECK(read_log_command(data, command), "entry {}: command {} does not decode",
           entry.index.value(), count + 1);
     if (answers_.size() == count) answers_.emplace_back();

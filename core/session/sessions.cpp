@@ -16,6 +16,10 @@ namespace {
 // sessions plus this constant.
 constexpr size_t kDeadlinesSlack = 64;
 
+// At most this many sessions have a hash that is out of date. The limit keeps Sessions::hash()
+// fast.
+constexpr size_t kChangedSessionsMax = 64;
+
 // The first input of each hash in this file. It makes sure that a session and an answer get
 // different hashes, even if they happen to contain the same numbers.
 enum class HashKind : uint64_t { kSession = 1, kAnswer };
@@ -101,6 +105,7 @@ void Sessions::close(const SessionId& id) {
 
 void Sessions::end(Capture::Map::iterator session) {
   if (capture_ != nullptr) capture_->keep(session->first, &session->second);
+  update_hashes();  // so that changed_ does not point at the deleted session
   hash_sum_ -= session->second.hash;
   sessions_.erase(session);
 }
@@ -108,9 +113,8 @@ void Sessions::end(Capture::Map::iterator session) {
 void Sessions::add(uint64_t number, Session&& session) {
   session.id_hash = draw(static_cast<uint64_t>(HashKind::kSession), number, session.secret.high,
                          session.secret.low);
-  rehash(session);
   schedule_expiry(number, session);
-  sessions_.emplace(number, std::move(session));
+  mark_changed(sessions_.emplace(number, std::move(session)).first->second);
 }
 
 void Sessions::schedule_expiry(uint64_t number, const Session& session) {
@@ -130,7 +134,7 @@ void Sessions::execute(const LogCommand& request, LogIndex index, StateMachine& 
   session.expires_at = later(now_, session.timeout_ns);
   forget_answers_before(request.first_outstanding, session);
   answer_request(request, session, machine, answer);
-  rehash(session);
+  mark_changed(session);
 }
 
 void Sessions::answer_request(const LogCommand& request, Session& session, StateMachine& machine,
@@ -145,7 +149,6 @@ void Sessions::answer_request(const LogCommand& request, Session& session, State
   if (place.sequence == sequence) return place.remembered.repeat(request.command, answer);
   place.sequence = sequence;
   place.remembered.execute(now_, request.command, answer.index, machine);
-  add_hash(place, session);
   answer = place.remembered.answer;
 }
 
@@ -155,9 +158,11 @@ void Sessions::forget_answers_before(uint64_t first_outstanding, Session& sessio
       std::min<uint64_t>(first_outstanding - session.first_outstanding, session.answers.size());
   for (uint64_t i = 0; i < count; ++i) {
     Place& place = session.place_of(session.first_outstanding + i);
-    if (place.sequence == 0) continue;
-    session.answers_hash -= place.hash;
-    place = Place();  // also frees the memory of a long reply
+    place.sequence = 0;
+    place.hash = 0;
+    // Free the memory of a long reply. A short reply is stored inside the string object.
+    std::string& reply = place.remembered.answer.reply;
+    if (reply.capacity() > sizeof(reply)) std::string().swap(reply);
   }
   session.first_outstanding = first_outstanding;
 }
@@ -176,17 +181,37 @@ void Sessions::make_place_for(uint64_t sequence, Session& session) {
   }
 }
 
-void Sessions::add_hash(Place& place, Session& session) {
-  place.hash =
-      draw(static_cast<uint64_t>(HashKind::kAnswer), place.sequence, place.remembered.hash());
-  session.answers_hash += place.hash;
+// ---- Hashes
+
+uint64_t Sessions::hash() const {
+  update_hashes();
+  return hash_sum_;
 }
 
-void Sessions::rehash(Session& session) {
-  hash_sum_ -= session.hash;
-  session.hash = draw(session.id_hash, session.first_outstanding, session.timeout_ns,
-                      session.expires_at.value(), session.answers_hash);
-  hash_sum_ += session.hash;
+void Sessions::mark_changed(Session& session) {
+  if (session.has_changed) return;
+  if (changed_.size() == kChangedSessionsMax) update_hashes();
+  session.has_changed = true;
+  changed_.push_back(&session);
+}
+
+void Sessions::update_hashes() const {
+  for (const Session* session : changed_) {
+    uint64_t answers_hash = 0;
+    for (const Place& place : session->answers) {
+      if (place.sequence != 0 && place.hash == 0) {
+        place.hash =
+            draw(static_cast<uint64_t>(HashKind::kAnswer), place.sequence, place.remembered.hash());
+      }
+      answers_hash += place.hash;
+    }
+    hash_sum_ -= session->hash;
+    session->hash = draw(session->id_hash, session->first_outstanding, session->timeout_ns,
+                         session->expires_at.value(), answers_hash);
+    hash_sum_ += session->hash;
+    session->has_changed = false;
+  }
+  changed_.clear();
 }
 
 // ---- Snapshots
@@ -231,7 +256,6 @@ bool Sessions::load(std::string_view item) {
     if (!reader.ok()) break;
     next_sequence = place.sequence + 1;
     make_place_for(place.sequence, session);
-    add_hash(place, session);
     session.place_of(place.sequence) = std::move(place);
   }
   if (!reader.ok()) return false;

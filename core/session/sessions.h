@@ -33,6 +33,11 @@ inline constexpr uint64_t kSessionWindow = 64;
 
 class Sessions {
  public:
+  Sessions() = default;
+  // Sessions can be moved but not copied, because changed_ points into sessions_.
+  Sessions(Sessions&&) = default;
+  Sessions& operator=(Sessions&&) = default;
+
   // Advances the time to `now`, the timestamp of the current log entry. Ends the sessions that have
   // timed out.
   // REQUIRES: log time does not go back.
@@ -65,9 +70,9 @@ class Sessions {
   // Returns the numbers of all open sessions, in ascending order.
   std::vector<uint64_t> numbers() const;
   bool contains(uint64_t id) const { return sessions_.contains(id); }
-  // Returns a hash of all sessions and their answers. The call computes nothing, because the stored
-  // hash is kept up to date at every change.
-  uint64_t hash() const { return hash_sum_; }
+  // Returns a hash of all sessions and their answers. The call is fast however many sessions there
+  // are, because it looks only at the few that have changed most recently.
+  uint64_t hash() const;
 
   // begin_snapshot() saves the sessions for a snapshot, each as a separate string of bytes. load()
   // restores one session from such a string. See the functions of the same names in
@@ -81,7 +86,7 @@ class Sessions {
   struct Place {
     uint64_t sequence = 0;  // 0: the slot is empty
     Remembered remembered;
-    uint64_t hash = 0;  // what this answer contributes to Session::answers_hash
+    mutable uint64_t hash = 0;  // the hash of this answer, or 0 if it has not been computed yet
   };
   struct Session {
     // Only the client that has opened the session knows this secret. If a request has another
@@ -100,8 +105,9 @@ class Sessions {
     // size is 0 or a power of two, and grows up to kSessionWindow.
     std::vector<Place> answers;
     uint64_t id_hash = 0;       // the hash of the session's number and secret
-    uint64_t answers_hash = 0;  // the sum of the hashes of all remembered answers
-    uint64_t hash = 0;          // what this session contributes to hash_sum_
+    mutable uint64_t hash = 0;  // what this session contributes to hash_sum_
+    // True if the session has changed since `hash` was computed. It is then listed in changed_.
+    mutable bool has_changed = false;
 
     Place& place_of(uint64_t sequence) { return answers[sequence & (answers.size() - 1)]; }
   };
@@ -116,8 +122,6 @@ class Sessions {
     auto operator<=>(const Deadline&) const = default;
   };
 
-  // Computes the hash of a new answer, and adds it to the hash of the session's answers.
-  static void add_hash(Place& place, Session& session);
   static void write_session(uint64_t number, const Session& session, std::string& item);
   static void forget_answers_before(uint64_t first_outstanding, Session& session);
   static void make_place_for(uint64_t sequence, Session& session);
@@ -126,7 +130,8 @@ class Sessions {
   Capture::Map::iterator find(const SessionId& id);
   void end(Capture::Map::iterator session);
   void schedule_expiry(uint64_t number, const Session& session);
-  void rehash(Session& session);
+  void mark_changed(Session& session);
+  void update_hashes() const;
   void add(uint64_t number, Session&& session);
 
   LogTime now_;
@@ -137,7 +142,10 @@ class Sessions {
   // comes due: it is moved to a later time if the session was used, and dropped if the session was
   // closed.
   std::vector<Deadline> deadlines_;
-  uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all sessions
+  mutable uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all sessions
+  // The sessions whose hashes are out of date. Hashes are computed only when they are needed, or
+  // when this list is full. This saves time, because most answers are deleted again before that.
+  mutable std::vector<const Session*> changed_;
   // The view of the sessions for the snapshot that is being taken, or null if there is none. The
   // snapshot must see the sessions as they were at its start. So before you change a session, call
   // capture_->keep() to save the old value.

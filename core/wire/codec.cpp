@@ -60,15 +60,14 @@ uint64_t header_checksum(const char* header) {
 }
 
 void write_header(const Header& header, char* out) {
-  std::fill_n(out, kFrameHeaderBytes, '\0');
-  put_little_endian(kMagic, out);
-  put_little_endian(header.version, out + kVersionAt);
-  put_little_endian(static_cast<uint16_t>(kFrameHeaderBytes), out + kHeaderBytesAt);
+  // Small fields are combined and written eight bytes at a time. header_checksum() reads eight
+  // bytes at a time, and the processor would have to wait if they came from several recent writes.
+  const uint64_t sizes = header.body_bytes | header.entries_bytes << 32;
+  const uint64_t count_and_type = header.entry_count | uint64_t{header.type} << 32;
+  put_little_endian(kMagic | uint64_t{header.version} << 32 | kFrameHeaderBytes << 48, out);
   put_little_endian(header.rest_checksum, out + kRestChecksumAt);
-  put_little_endian(static_cast<uint32_t>(header.body_bytes), out + kBodyBytesAt);
-  put_little_endian(static_cast<uint32_t>(header.entries_bytes), out + kEntriesBytesAt);
-  put_little_endian(static_cast<uint32_t>(header.entry_count), out + kEntryCountAt);
-  out[kTypeAt] = static_cast<char>(header.type);
+  put_little_endian(sizes, out + kBodyBytesAt);
+  put_little_endian(count_and_type, out + kEntryCountAt);
   put_little_endian(header.group.cluster_id, out + kClusterAt);
   put_little_endian(header.group.group_id, out + kGroupAt);
   put_little_endian(header.from.value(), out + kFromAt);

@@ -168,7 +168,7 @@ const wire::ClientRequest& fill(const ClientRequest& from, wire::ClientRequest& 
 
 const wire::ClientResponse& fill(const ClientResponse& from, wire::ClientResponse& to) {
   to.set_leader_hint(from.leader_hint.value());
-  assign(clipped(from.error_msg), to.mutable_error_msg());
+  if (!from.error_msg.empty()) assign(clipped(from.error_msg), to.mutable_error_msg());
   to.set_request_id(from.request_id);
   to.set_outcome(static_cast<wire::Outcome>(from.outcome));
   to.set_reason(static_cast<wire::Reason>(from.reason));
@@ -189,7 +189,8 @@ size_t append_body(const Struct& from, std::string& out) {
   CHECK(size <= kFrameBodyBytesMax, "a message body of {} bytes", size);
   const size_t start = out.size();
   out.resize(start + size);
-  CHECK(body.SerializeToArray(out.data() + start, static_cast<int>(size)));
+  // Unlike SerializeToArray(), this function does not compute the size a second time.
+  body.SerializeWithCachedSizesToArray(reinterpret_cast<uint8_t*>(out.data() + start));
   return size;
 }
 

@@ -134,8 +134,8 @@ bool has_several_operations(const ClientRequest& request) {
   Increment first;
   // Treat a command whose first operation is invalid as a single operation. The caller then passes
   // it on to the node, which refuses it with a precise error message.
-  if (rest.empty() || !read_operation(rest, first).empty()) return false;
-  return !rest.empty();  // read_operation() has removed the first operation
+  if (rest.empty() || !take_operation(rest, first)) return false;
+  return !rest.empty();  // take_operation() has removed the first operation
 }
 
 // Converts `options` into the configuration of the node in core/node/node.h. Each call chooses new

@@ -310,6 +310,12 @@ void Connection::want(uint32_t events) {
   loop_->rewatch(fd_, events_, *this);
 }
 
+void Connection::send_early() {
+  if (!is_connected() || queued_bytes() == 0) return;
+  const ssize_t bytes = stream_.send(fd_, std::string_view(out_).substr(out_begin_));
+  if (bytes > 0) out_begin_ += static_cast<size_t>(bytes);
+}
+
 bool Connection::flush() {
   if (!is_connected()) return true;
   while (out_begin_ < out_.size()) {

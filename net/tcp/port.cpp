@@ -30,6 +30,9 @@ constexpr size_t kClientsReadBytes = size_t{1} << 20;
 // iteration of the event loop. Without a minimum, the shares would become too small when there are
 // very many clients.
 constexpr size_t kClientReadBytesMin = size_t{4} << 10;
+// Normally, answers are sent at the end of an iteration of the event loop. They may be sent earlier
+// if a client gets at least this many bytes, which are about 20 answers.
+constexpr size_t kEarlyBytes = size_t{2} << 10;
 // The maximum number of open connections from one peer. Above this limit, the oldest one is closed.
 // A peer uses only two connections, so the others have probably failed without this node noticing
 // it.
@@ -104,10 +107,29 @@ void Port::send_to_peer(uint64_t group_id, Outbound& outbound, net::NetMessage m
 }
 
 void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
-  const auto found = inbound_.find(envelope.to.value());
-  if (found == inbound_.end() || !found->second.connection->is_open()) return;
-  found->second.connection->queue(envelope, {cluster_id_, group_id});
-  mark_dirty(found->second);
+  Inbound* inbound = find_inbound(envelope.to.value());
+  if (inbound == nullptr || !inbound->connection->is_open()) return;
+  if (!inbound->dirty && !dirty_.empty()) {
+    // These are the first answers for this client, so the previous client probably has all of its
+    // answers. If they are many, send them now. That client can then work on them while this node
+    // is still answering the others.
+    const auto previous = inbound_.find(dirty_.back());
+    if (previous != inbound_.end() && previous->second.connection->queued_bytes() >= kEarlyBytes) {
+      previous->second.connection->send_early();
+    }
+  }
+  inbound->connection->queue(envelope, {cluster_id_, group_id});
+  mark_dirty(*inbound);
+}
+
+// Returns the connection with this key in inbound_, or null if there is none.
+Port::Inbound* Port::find_inbound(uint64_t key) {
+  if (last_found_ == nullptr || last_found_->first != key) {
+    const auto found = inbound_.find(key);
+    if (found == inbound_.end()) return nullptr;
+    last_found_ = &*found;
+  }
+  return &last_found_->second;
 }
 
 void Port::answer(Inbound& inbound, uint64_t group_id, net::NetMessage& message) {
@@ -179,6 +201,7 @@ void Port::forget(uint64_t endpoint) {
   slots_.leave(inbound.slot);
   limit_client_reads();
   left_bytes_ -= inbound.left_bytes;
+  last_found_ = nullptr;
   inbound_.erase(found);
 }
 
@@ -491,7 +514,7 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   // A peer sends messages only on the connections that it has opened itself. So ignore messages
   // that arrive on a connection that this node has opened.
   if (is_outbound(connection)) return;
-  Inbound& inbound = inbound_.at(connection.tag());
+  Inbound& inbound = *find_inbound(connection.tag());
   const uint64_t group_id = connection.frame_group_id();
   if (inbound.without_slot) return refuse_without_slot(inbound, group_id);
   slots_.touch(inbound.slot);

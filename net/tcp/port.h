@@ -250,6 +250,7 @@ class Port final : private ConnectionOwner {
   void refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict);
   void refuse_without_slot(Inbound& inbound, uint64_t group_id);
   void answer(Inbound& inbound, uint64_t group_id, net::NetMessage& message);
+  Inbound* find_inbound(uint64_t key);
   void mark_dirty(Inbound& inbound);
   void doom(Inbound& inbound);
   void expel(Inbound& inbound, std::string_view why);
@@ -267,6 +268,8 @@ class Port final : private ConnectionOwner {
   // All connections that peers and clients have opened to this node. The key is the endpoint number
   // that this node has assigned to the connection.
   std::unordered_map<uint64_t, Inbound> inbound_;
+  // The last result of find_inbound(), or null. Many messages in a row often use one connection.
+  std::pair<const uint64_t, Inbound>* last_found_ = nullptr;
   uint64_t next_endpoint_ = kFirstClient.value();
   // The keys of those connections in inbound_ whose handshake is not complete, oldest first.
   std::set<uint64_t> strangers_;

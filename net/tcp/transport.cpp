@@ -794,18 +794,19 @@ void Transport::on_frame(const Sender& sender, Envelope& envelope) {
     } else if (auto* open = std::get_if<OpenSessionRequest>(&client_request.operation)) {
       open->for_node = false;
     }
-    ClientResponse refusal;
-    refusal.request_id = client_request.request_id;
-    refusal.outcome = Outcome::kRejected;
-    refusal.reason = Reason::kBadRequest;
-    refusal.error_msg = permission_error(
+    Reason reason = Reason::kBadRequest;
+    std::string error = permission_error(
         sender, is_read(client_request) ? NativeCommand::kQuery : NativeCommand::kChange);
-    if (refusal.error_msg.empty() &&
-        std::holds_alternative<OpenSessionRequest>(client_request.operation)) {
-      refusal.reason = Reason::kSessionsFull;
-      refusal.error_msg = begin_session(sender, envelope);
+    if (error.empty() && std::holds_alternative<OpenSessionRequest>(client_request.operation)) {
+      reason = Reason::kSessionsFull;
+      error = begin_session(sender, envelope);
     }
-    if (!refusal.error_msg.empty()) {
+    if (!error.empty()) {
+      ClientResponse refusal;
+      refusal.request_id = client_request.request_id;
+      refusal.outcome = Outcome::kRejected;
+      refusal.reason = reason;
+      refusal.error_msg = std::move(error);
       return send({envelope.to, envelope.from, std::move(refusal)});
     }
   }

@@ -33,8 +33,7 @@ uint64_t counter_number(const SystemRequest& request) {
   if (request.is_read) {
     increment.name = PackedReader(bytes).text();
   } else {
-    const std::string error = read_operation(bytes, increment);
-    CHECK(error.empty(), "{}", error);
+    CHECK(take_operation(bytes, increment));
   }
   uint64_t number = 0;
   for (const char c : increment.name) {
