@@ -89,6 +89,7 @@ std::string parse_snapshot(std::string_view bytes, SnapshotContent& content) {
       }
       ++content.id.piece_count;
       content.offsets.push_back(offset);
+      content.hashes.push_back(content.id.hash);
       content.pieces.emplace_back(record.payload);
     } else {
       content.offsets.push_back(offset);
@@ -148,6 +149,7 @@ std::string SnapshotStore::recover(const Identity& expected, Recovered& result) 
     }
     newest_ = content.id;
     offsets_ = std::move(content.offsets);
+    hashes_ = std::move(content.hashes);
     result.snapshot = content.id;
     result.pieces = std::move(content.pieces);
   }
@@ -175,6 +177,7 @@ void SnapshotStore::begin(const EntryMark& last) {
   created_ = false;
   writing_ = SnapshotId{last, 0, 0};
   writing_offsets_.clear();
+  writing_hashes_.clear();
   buffer_->clear();
   append_header(identity_, last, *buffer_);
   offset_ = 0;
@@ -188,6 +191,7 @@ void SnapshotStore::write_piece(std::string_view piece) {
   }
   writing_.hash = snapshot_hash(writing_.hash, piece);
   writing_offsets_.push_back(offset_ + buffer_->size());
+  writing_hashes_.push_back(writing_.hash);
   append_record({.type = RecordType::kPiece,
                  .index = writing_.piece_count,
                  .term = writing_.hash,
@@ -296,6 +300,7 @@ void SnapshotStore::on_step(Step step, DiskStatus status) {
       std::erase(older_, snapshot_name(writing_.last.index));  // an older file of this name is gone
       newest_ = writing_;
       offsets_ = std::move(writing_offsets_);
+      hashes_ = std::move(writing_hashes_);
       remove_older();
       return;
     case Step::kRemove: disk_.sync_directory(token_for(Step::kRemoveSync)); return;
@@ -352,7 +357,7 @@ void SnapshotStore::read_piece(const SnapshotId& id, uint64_t piece) {
   const bool known = newest_ == id && piece < id.piece_count;
   const uint64_t begin = known ? offsets_[piece] : 0;
   const uint64_t bytes = known ? offsets_[piece + 1] - begin : 0;
-  reads_.push_back({kFirstRead + ++read_count_, id, piece, {}});
+  reads_.push_back({kFirstRead + ++read_count_, id, piece, known ? hashes_[piece] : 0, {}});
   disk_.start_read(snapshot_name(id.last.index), begin, bytes, &reads_.back().bytes,
                    reads_.back().token);
 }
@@ -365,7 +370,8 @@ void SnapshotStore::on_read(DiskToken token, DiskStatus status) {
   size_t consumed = 0;
   const bool whole = status == DiskStatus::kOk &&
                      read_record(found->bytes, record, consumed) == RecordStatus::kOk &&
-                     record.type == RecordType::kPiece && record.index == found->piece;
+                     record.type == RecordType::kPiece && record.index == found->piece &&
+                     record.term == found->hash;
   std::string data(whole ? record.payload : std::string_view());
   const SnapshotId id = found->id;
   const uint64_t piece = found->piece;

@@ -45,6 +45,8 @@ struct SnapshotContent {
   // offsets[i] is the position of pieces[i] in the file. One extra offset at the end gives the
   // position of the file's final record.
   std::vector<uint64_t> offsets;
+  // hashes[i] is the hash of pieces[i] and all pieces before it (see snapshot_hash()).
+  std::vector<uint64_t> hashes;
 };
 // Parses the first record of a snapshot file into `content`. This record contains the format
 // version, the node to which the file belongs, and the last log entry that the snapshot covers.
@@ -109,6 +111,7 @@ class SnapshotStore {
     DiskToken token;
     SnapshotId id;
     uint64_t piece;
+    uint64_t hash;  // the hash that the piece's record must contain
     std::string bytes;
   };
 
@@ -135,6 +138,9 @@ class SnapshotStore {
   // The offsets of the pieces in the file of the newest snapshot, followed by the offset of the
   // record that ends the file.
   std::vector<uint64_t> offsets_;
+  // The hash in the record of each piece of the newest snapshot. A disk can write a sector to the
+  // wrong file, so a record with a valid checksum may still belong to another snapshot.
+  std::vector<uint64_t> hashes_;
   // The names of old or damaged snapshot files. The store removes these files as soon as it has
   // written a new snapshot and read it back without errors.
   std::vector<std::string> older_;
@@ -149,6 +155,7 @@ class SnapshotStore {
   bool created_ = false;
   SnapshotId writing_;
   std::vector<uint64_t> writing_offsets_;
+  std::vector<uint64_t> writing_hashes_;
   // True while the store is writing a snapshot and waits for one of its disk calls to complete.
   bool in_flight_ = false;
   // The data of the disk call in flight.

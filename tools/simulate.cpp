@@ -69,7 +69,10 @@ CLI::Option* add_seed(CLI::App& command, uint64_t& seed, const std::string& help
 }
 // Adds the option --scenario, which several subcommands have.
 CLI::Option* add_scenario(CLI::App& command, std::string& scenario, const std::string& help) {
-  return command.add_option("--scenario", scenario, help)->type_name("NAME|FILE")->check(is_named);
+  const std::string like = ". With like:NAME, each seed varies it and adds random faults";
+  return command.add_option("--scenario", scenario, help + like)
+      ->type_name("NAME|FILE")
+      ->check(is_named);
 }
 // Adds the option --set, which several subcommands have.
 CLI::Option* add_set(CLI::App& command, std::vector<std::string>& assignments,

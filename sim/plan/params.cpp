@@ -67,6 +67,7 @@ void draw_raft(const Swarm& swarm, Params::Raft& raft) {
   raft.set_deferral_us(raft.heartbeat_ms() * swarm.one_of("raft.deferral_us", {0, 50, 500, 1000}));
   raft.set_entry_increments(swarm.one_of("raft.entry_increments", {1, 2, 256, 256}));
   raft.set_priority_ms(election_ms * swarm.one_of("raft.priority_ms", {0, 0, 0, 0, 5, 40}));
+  raft.set_limits_ms(election_ms * swarm.one_of("raft.limits_ms", {0, 0, 0, 10}));
   raft.set_lease_ms(election_ms * swarm.one_of("raft.lease_ms", {0, 0, 0, 0, 0, 0, 40, 100}) / 100);
 }
 
@@ -116,6 +117,7 @@ void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& wo
   workload.set_clients(swarm.between("workload.clients", 2, 8));
   workload.set_names(swarm.one_of("workload.names", {1, 2, 4, 8}));
   workload.set_pipeline(swarm.one_of("workload.pipeline", {1, 1, 2, 4}));
+  if (workload.clients() == 2 && workload.pipeline() == 4) workload.set_pipeline(16);
   workload.set_get_percent(swarm.one_of("workload.get_percent", {10, 30, 60}));
   workload.set_negative_percent(swarm.one_of("workload.negative_percent", {0, 50}));
   workload.set_zero_percent(swarm.one_of("workload.zero_percent", {0, 5}));
@@ -152,6 +154,7 @@ void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& wo
   workload.set_pipelined_percent(swarm.one_of("workload.pipelined_percent", {0, 0, 10}));
   workload.set_one_node_percent(swarm.one_of("workload.one_node_percent", {0, 0, 50}));
   workload.set_no_retry_percent(swarm.one_of("workload.no_retry_percent", {0, 0, 50}));
+  workload.set_unreached_percent(swarm.one_of("workload.unreached_percent", {0, 50}));
   workload.set_map(false);
   workload.set_records(false);
 }

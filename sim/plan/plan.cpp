@@ -34,11 +34,8 @@ enum class Aspect : uint64_t {
   kAfter,
   kPeriod,
   kAtChange,
+  kAtWorst,
 };
-
-// The largest random value for Fault::place, which selects the byte to damage. It is larger than
-// the number of bytes on any simulated disk, so every byte can be selected.
-constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
 
 // Identifies the random number with which draw_healed() decides whether all nodes, or only a
 // majority, are brought back at the end of a run. The value is arbitrary. It must only differ from
@@ -247,9 +244,10 @@ std::span<const NoteKind> worst_notes(FaultKind kind) {
 // note (trace event) for the Nth time. So faults also begin at events that happen rarely, which a
 // random time would almost never hit.
 //
-// If some notes are especially suitable for this kind of fault, the function chooses one of them,
-// and the fault begins when this note is reported next. Otherwise, all kinds of notes have the same
-// probability. If the note does not appear before the deadline, the fault never begins.
+// If some notes are especially suitable for this kind of fault, the function chooses one of them in
+// four cases out of five, and the fault begins when this note is reported next. Otherwise, all
+// kinds of notes have the same probability. If the note does not appear before the deadline, the
+// fault never begins.
 void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end_ms, Fault& fault) {
   const int64_t from_ms = fault.trigger().at_ms();
   Trigger& trigger = *fault.mutable_trigger();
@@ -262,7 +260,7 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   trigger.set_deadline_ms(std::max(from_ms, end_ms - fault.duration_ms() - after_ms));
   NoteSeen& note = *trigger.mutable_when()->mutable_note();
   const std::span<const NoteKind> worst = worst_notes(fault.kind());
-  if (!worst.empty()) {
+  if (!worst.empty() && drawer.between(entry, Aspect::kAtWorst, 1, 5) > 1) {
     const int64_t which = drawer.between(entry, Aspect::kNote, 0, std::ssize(worst) - 1);
     note.set_name(std::string(kNoteNames[static_cast<size_t>(worst[static_cast<size_t>(which)])]));
     trigger.clear_after_ms();
@@ -417,6 +415,11 @@ void set_weight(Params::Faults& faults, FaultKind kind, int64_t weight) {
 
 bool takes_down(const Fault& fault) {
   return traits_of(fault.kind()).takes_down || fault.restart();
+}
+
+bool lets_leader_choose(const Fault& transfer) {
+  return transfer.target_size() == 1 && transfer.target(0).role() == LEADER &&
+         transfer.target(0).has_role() && !transfer.has_period_ms();
 }
 
 std::optional<NoteKind> note_named(std::string_view name) {

@@ -13,6 +13,10 @@
 
 namespace tally::sim {
 
+// The largest random value for Fault::place, which selects the byte to damage. It is larger than
+// the number of bytes on any simulated disk, so every byte can be selected.
+inline constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
+
 // Chooses the faults of a run at random. All of them begin before Params::duration_ms is over. The
 // faults are sorted by time, and their ids are counted from 1. Each fault has its own random
 // numbers, so removing one fault from the plan does not change the others.
@@ -75,6 +79,8 @@ PlanError complete_plan(std::vector<Fault>& plan, const Params& params, size_t& 
 
 // Returns true if the fault stops its target nodes, and they stay down until the fault ends.
 bool takes_down(const Fault& fault);
+// Returns true if this fault of the kind TRANSFER asks the leader to choose its successor itself.
+bool lets_leader_choose(const Fault& transfer);
 // Returns true if the fault lasts for a set duration and then ends. Returns false in two cases:
 // - The fault is over at once, as damage to a disk is.
 // - No duration is given, so the fault lasts until the simulator repairs the nodes at the end of

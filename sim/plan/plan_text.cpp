@@ -152,6 +152,7 @@ std::string deed_text(const Fault& fault) {
     case FALSE_ALARM:
       return fmt::format("make {} believe that the process of {} has ended", peer, target);
     case TRANSFER:
+      if (lets_leader_choose(fault)) return "ask the leader to hand over to a node of its choice";
       if (!fault.has_period_ms()) return "ask the leader to hand over to " + target;
       return fmt::format("ask the leader every {} ms to hand over to the next of {}",
                          fault.period_ms(), target);

@@ -330,9 +330,36 @@ std::string parse_scenario(std::string_view text, std::string_view name, Scenari
   return parse_text(text, name, UnknownFields::kRefused, scenario, places);
 }
 
+namespace {
+
+// Does the work of make_run_spec() for a scenario that says `varied: true`.
+std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
+                             const std::vector<std::string>& assignments, RunSpec& spec,
+                             ScenarioPart* culprit) {
+  Scenario plain = scenario;
+  plain.clear_varied();
+  const std::string error = make_run_spec(plain, seed, assignments, spec, culprit);
+  if (!error.empty()) return error;
+  if (scenario.swarm() || !scenario.expect().empty() || make_system(spec.params) != nullptr) {
+    if (culprit != nullptr) *culprit = {"varied", -1, {}};
+    return "a scenario can be varied only if it has neither `swarm` nor `expect`, and runs a "
+           "single group of Tally nodes";
+  }
+  // A change may contradict the scenario or an option --set. The scenario then runs unchanged.
+  RunSpec varied;
+  if (make_run_spec(vary(plain, seed), seed, assignments, varied).empty()) {
+    spec = std::move(varied);
+    spec.begins_like = scenario.name();
+  }
+  return {};
+}
+
+}  // namespace
+
 std::string make_run_spec(const Scenario& scenario, uint64_t seed,
                           const std::vector<std::string>& assignments, RunSpec& spec,
                           ScenarioPart* culprit) {
+  if (scenario.varied()) return make_varied_spec(scenario, seed, assignments, spec, culprit);
   // The user has given a seed, but no scenario. Most seeds give a fully random run, but some give a
   // variation of a file in scenarios/ (see sim/plan/stories.h). Use the variation only if it is
   // compatible with the --set options, and if the simulated system is a single Tally group.

@@ -33,6 +33,7 @@ enum class Aspect : uint64_t {
   kNoise,
   kSilent,
   kTime,
+  kBatches,
 };
 
 class StoryDrawer {
@@ -68,6 +69,20 @@ void change_times(StoryDrawer& drawer, Fault& fault) {
   if (fault.by_ms() > 1) fault.set_by_ms(drawer.changed(fault.by_ms()));
 }
 
+// Returns the parameters for everything that a scenario file leaves open. These are the defaults,
+// but half of the runs get random limits on how much is sent and written at once.
+Params open_params(const StoryDrawer& drawer, const Params& drawn) {
+  Params params = calm_params();
+  if (drawer.between(Aspect::kBatches, 1, 2) == 1) return params;
+  Params::Raft& raft = *params.mutable_raft();
+  raft.set_append_entries(drawn.raft().append_entries());
+  raft.set_inflight_appends(drawn.raft().inflight_appends());
+  raft.set_entry_increments(drawn.raft().entry_increments());
+  raft.set_snapshot_piece_bytes(drawn.raft().snapshot_piece_bytes());
+  params.mutable_disk()->set_batch_bytes(drawn.disk().batch_bytes());
+  return params;
+}
+
 // Copies some of the random parameters in `drawn` into the scenario's `params`. For example, some
 // runs get random rates of lost messages, or less exact clocks. Timeouts are never changed, because
 // the timing of the scenario's faults depends on them.
@@ -87,18 +102,18 @@ void change_params(const StoryDrawer& drawer, const Params& drawn, Params& param
   network.set_fifo(drawn.network().fifo());
 }
 
-// No random fault begins during the first kCalmTimeouts election timeouts of the run. This gives
-// the cluster time to commit some entries. A run without any commits would test very little.
+// The first or the last kCalmTimeouts election timeouts of a run are free of random faults. This
+// gives the cluster time to commit some entries. A run without any commits would test very little.
 constexpr int64_t kCalmTimeouts = 15;
 
 // Changes `params` so that the run follows its scenario file up to a random moment, and gets random
-// faults from then on. The run ends 5 to 40 election timeouts after this moment, even if the
-// scenario has not finished.
+// faults for the next 5 to 40 election timeouts. Then the run ends, even if the scenario has not
+// finished.
 void add_random_faults(const StoryDrawer& drawer, const Params& drawn, Params& params) {
   const int64_t election_ms = params.raft().election_timeout_ms();
-  const int64_t last_ms = params.duration_ms() - 1;
-  const int64_t middle_ms =
-      drawer.between(Aspect::kMiddle, std::min(kCalmTimeouts * election_ms, last_ms), last_ms);
+  const int64_t middle_ms = drawer.between(Aspect::kMiddle, 0, params.duration_ms() - 1);
+  const int64_t calm_ms = kCalmTimeouts * election_ms;
+  const int64_t calm_end_ms = middle_ms < calm_ms ? calm_ms : 0;
   const int64_t damage_majority = params.faults().damage_majority();
   Params::Faults& faults = *params.mutable_faults();
   faults = drawn.faults();
@@ -107,7 +122,7 @@ void add_random_faults(const StoryDrawer& drawer, const Params& drawn, Params& p
     faults.set_change_members(0);
     faults.set_new_disk(0);
   }
-  // Random faults happen during the last `rest_ms` of the run. Limit the average gap between them
+  // Random faults happen for `rest_ms`. Limit the average gap between them
   // to a quarter of `rest_ms`. No gap is longer than twice the average, so at least one fault
   // happens.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
@@ -115,39 +130,48 @@ void add_random_faults(const StoryDrawer& drawer, const Params& drawn, Params& p
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
   faults.set_calm_start_ms(middle_ms);
-  faults.set_calm_end_ms(0);
+  faults.set_calm_end_ms(calm_end_ms);
   for (int kind = FaultKind_MIN; kind <= kLastDrawnKind; ++kind) {
     if (params.nodes() >= traits_of(static_cast<FaultKind>(kind)).nodes_min) continue;
     set_weight(faults, static_cast<FaultKind>(kind), 0);
   }
-  params.set_duration_ms(middle_ms + rest_ms);
+  params.set_duration_ms(middle_ms + rest_ms + calm_end_ms);
+}
+
+// Shortens a fault of the scenario, so that it does not reach far into the calm period that begins
+// at `calm_from_ms`. For example, a node that the scenario leaves down for ever is started again.
+void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
+  Trigger& trigger = *fault.mutable_trigger();
+  int64_t length_ms = calm_from_ms - trigger.at_ms();
+  if (trigger.has_when()) {
+    const int64_t deadline_ms = trigger.has_deadline_ms() ? trigger.deadline_ms() : calm_from_ms;
+    trigger.set_deadline_ms(std::max(trigger.from_ms(), std::min(deadline_ms, calm_from_ms)));
+    length_ms = kCalmTimeouts / 2 * election_ms;
+  }
+  if (!fault.has_duration_ms() || fault.duration_ms() > length_ms) fault.set_duration_ms(length_ms);
 }
 
 }  // namespace
 
-std::optional<Scenario> draw_story(uint64_t seed) {
+Scenario vary(const Scenario& scenario, uint64_t seed) {
   StoryDrawer drawer(seed);
-  if (drawer.between(Aspect::kIsStory, 1, kSeedsPerStory) > 1) return std::nullopt;
-  const std::span<const std::string_view> texts = story_texts();
-  const int64_t which = drawer.between(Aspect::kWhich, 0, std::ssize(texts) - 1);
-  Scenario read;
-  const std::string error = parse_scenario(texts[static_cast<size_t>(which)], "a story", read);
-  CHECK(error.empty(), "{}", error);
-
-  Scenario story;
-  story.set_name(read.name());
-  *story.mutable_params() = calm_params();
-  story.mutable_params()->MergeFrom(read.params());
   const Params drawn = draw_params(seed);
+  Scenario story;
+  story.set_name(scenario.name());
+  *story.mutable_params() = open_params(drawer, drawn);
+  story.mutable_params()->MergeFrom(scenario.params());
   change_params(drawer, drawn, *story.mutable_params());
   add_random_faults(drawer, drawn, *story.mutable_params());
-  for (Fault fault : read.fault()) {
+  for (Fault fault : scenario.fault()) {
     change_times(drawer, fault);
     // Remove the id that the scenario file gives to this fault, because a random fault that is
     // added later could get the same id. complete_plan() assigns a new one.
     fault.clear_id();
-    const bool too_late = fault.trigger().at_ms() >= story.params().duration_ms();
-    if (!too_late) *story.add_fault() = std::move(fault);
+    const int64_t calm_ms = story.params().faults().calm_end_ms();
+    const int64_t end_ms = story.params().duration_ms() - calm_ms;
+    if (fault.trigger().at_ms() >= end_ms) continue;
+    if (calm_ms > 0) end_in_time(end_ms, story.params().raft().election_timeout_ms(), fault);
+    *story.add_fault() = std::move(fault);
   }
   // Turn leases off if clocks can jump. A leader with a lease trusts its clock and answers reads
   // without asking the other nodes. After a clock jump, it could return old values, and the run
@@ -156,10 +180,21 @@ std::optional<Scenario> draw_story(uint64_t seed) {
                          std::any_of(story.fault().begin(), story.fault().end(),
                                      [](const Fault& each) { return each.kind() == CLOCK_JUMP; });
   if (has_jumps) story.mutable_params()->mutable_raft()->set_lease_ms(0);
-  *story.mutable_noise() = read.noise();
-  *story.mutable_operation() = read.operation();
-  if (drawer.between(Aspect::kHealed, 1, 2) == 1) *story.mutable_healed() = read.healed();
+  *story.mutable_noise() = scenario.noise();
+  *story.mutable_operation() = scenario.operation();
+  if (drawer.between(Aspect::kHealed, 1, 2) == 1) *story.mutable_healed() = scenario.healed();
   return story;
+}
+
+std::optional<Scenario> draw_story(uint64_t seed) {
+  const StoryDrawer drawer(seed);
+  if (drawer.between(Aspect::kIsStory, 1, kSeedsPerStory) > 1) return std::nullopt;
+  const std::span<const std::string_view> texts = story_texts();
+  const int64_t which = drawer.between(Aspect::kWhich, 0, std::ssize(texts) - 1);
+  Scenario read;
+  const std::string error = parse_scenario(texts[static_cast<size_t>(which)], "a story", read);
+  CHECK(error.empty(), "{}", error);
+  return vary(read, seed);
 }
 
 }  // namespace tally::sim

@@ -20,10 +20,14 @@ namespace tally::sim {
 // this function.
 std::span<const std::string_view> story_texts();
 
-// For one seed in eight, returns a scenario from scenarios/ with small random changes. Otherwise,
-// returns nullopt. The returned scenario has a value for every simulation parameter, even if the
-// file omits it. It lacks the file's expected results (`expect`), because the changes may lead to
-// other results.
+// Returns a copy of `scenario` with small changes and additional faults, which `seed` chooses. The
+// copy has a value for every simulation parameter, even if `scenario` omits it. It lacks the
+// expected results (`expect`), because the changes may lead to other results.
+// REQUIRES: make_run_spec() accepts `scenario`.
+Scenario vary(const Scenario& scenario, uint64_t seed);
+
+// For one seed in eight, chooses a scenario from scenarios/, and returns the result of vary() for
+// it. For the other seeds, returns nullopt.
 std::optional<Scenario> draw_story(uint64_t seed);
 
 }  // namespace tally::sim

@@ -57,6 +57,9 @@ enum class Stream : uint64_t {
   // The random numbers that choose the priorities of the nodes. A leader hands leadership over to a
   // node with a higher priority. Each node gets a new number whenever the priorities change.
   kPriority = 14,
+  // The random numbers that choose a node's limits, such as the number of open sessions. Each node
+  // gets a new number whenever the limits change.
+  kLimits = 15,
 };
 
 // The random decisions that the network makes about a message, such as its latency and whether it

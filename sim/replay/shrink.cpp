@@ -5,8 +5,6 @@
 #include <xxhash.h>
 
 #include <algorithm>
-#include <cctype>
-#include <charconv>
 #include <set>
 
 #include "sim/foreign/fit_plan.h"
@@ -14,6 +12,8 @@
 #include "sim/plan/plan.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/shrink_list.h"
+#include "sim/replay/shrink_numbers.h"
+#include "sim/replay/shrink_restage.h"
 #include "sim/replay/shrink_times.h"
 #include "storage/log_format.h"
 
@@ -81,6 +81,14 @@ constexpr size_t kTimesMax = 40;
 // running after this many events is stopped, and counts as a hang. A normal run has only about a
 // tenth as many events.
 constexpr int64_t kHangEvents = 200'000;
+// A run counts as short if it has at most this many operations and faults.
+constexpr size_t kShortOperationsMax = 20;
+constexpr size_t kShortFaultsMax = 10;
+// After each round that leaves the failing run long, this many events are spent on the search for a
+// short run that fails in the same way. Each try counts as kEventsPerStart additional events,
+// because starting a run takes about as long as simulating them.
+constexpr int64_t kEventsForRestaging = 5'000'000;
+constexpr int64_t kEventsPerStart = 2000;
 constexpr int kRoundsMax = 8;
 constexpr int kCoarseRounds = 2;  // the first rounds only remove large parts of lists
 
@@ -98,33 +106,6 @@ void silence(Params::Network& network) {
 bool is_silent(const Params::Network& network) {
   return network.heavy_tail_ppm() == 0 && network.loss_ppm() == 0 && network.duplicate_ppm() == 0 &&
          network.replay_ppm() == 0 && (network.corrupt_ppm() == 0 || network.codec_ppm() == 0);
-}
-
-// The position and the value of a number within the text of a client's request.
-struct NumberInText {
-  size_t offset = 0;
-  size_t length = 0;
-  int64_t value = 0;
-};
-
-// Returns the numbers in `text`. Digits at the end of a name, as in "h2", do not count.
-std::vector<NumberInText> numbers_in(const std::string& text) {
-  std::vector<NumberInText> numbers;
-  for (size_t offset = 0; offset < text.size(); ++offset) {
-    const auto previous = static_cast<unsigned char>(offset == 0 ? ' ' : text[offset - 1]);
-    if (text[offset] < '1' || text[offset] > '9' || std::isalnum(previous) != 0) continue;
-    int32_t value = 0;  // a larger number cannot be a log index of a simulated run
-    const char* begin = text.data() + offset;
-    const auto [end, error] = std::from_chars(begin, text.data() + text.size(), value);
-    if (error == std::errc()) numbers.push_back({offset, static_cast<size_t>(end - begin), value});
-  }
-  return numbers;
-}
-
-// Adds `amount` to a number in the operation's request.
-void add_to_number(ClientOperation& operation, const NumberInText& number, int64_t amount) {
-  operation.mutable_request()->replace(number.offset, number.length,
-                                       std::to_string(number.value + amount));
 }
 
 int64_t count_commands(const std::vector<ClientOperation>& operations) {
@@ -161,10 +142,12 @@ class Shrinker {
     make_data(find_smaller_run() ? recorded() : result.before.record());
     fewer_nodes(kOtherSeeds);
     cut_ends();
+    restage_the_end(kEventsForRestaging / 2);
     steady_delays();
     for (int round = 0; round < kRoundsMax; ++round) {
       const std::string before = best_text();
       reduce(round < kCoarseRounds ? Thoroughness::kCoarse : Thoroughness::kOneMinimal);
+      restage_the_end(kEventsForRestaging);
       if (round >= kCoarseRounds && best_text() == before) break;
     }
     result.minimal = reduce_to_minimum();
@@ -667,6 +650,25 @@ class Shrinker {
     });
   }
 
+  // ---- Starting again from the end of the run
+
+  bool is_long() const {
+    return best_.operations.size() > kShortOperationsMax || best_.plan.size() > kShortFaultsMax;
+  }
+
+  // Tries short runs that resemble the end of the failing run, until one fails in the same way (see
+  // sim/replay/shrink_restage.h). Gives up after about `event_count` simulated events.
+  void restage_the_end(int64_t event_count) {
+    // A run that hangs needs no lucky timing, and each try would take very long.
+    if (is_hang()) return;
+    step_ = "restage";
+    int64_t last_event = event_count_ + event_count;
+    while (is_long() && event_count_ < last_event && !gave_up_) {
+      accept(restaged(best_, best_report_.sim_ns() / 1'000'000, ++restage_count_));
+      last_event -= kEventsPerStart;
+    }
+  }
+
   // ---- One round of attempts to make the failing run smaller
 
   void reduce(Thoroughness thoroughness) {
@@ -1023,6 +1025,7 @@ class Shrinker {
   uint64_t run_count_ = 0;
   int64_t event_count_ = 0;  // the number of events in all runs so far
   bool gave_up_ = false;     // true if the time ran out, so that shrinking had to stop early
+  uint64_t restage_count_ = 0;
   int calm_tries_ = 0;
   int steady_tries_ = 0;
   int few_operations_tries_ = 0;

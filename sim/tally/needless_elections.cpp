@@ -85,7 +85,7 @@ void NeedlessElections::on_answer(Watched& leader, NodeId from, Term term, Time 
   // order, so use only the answer to the newest message that the follower has answered.
   const uint32_t bit = uint32_t{1} << (from.value() - 1);
   if (sent_at == answered) leader.full = full ? leader.full | bit : leader.full & ~bit;
-  leader.has_damaged_follower |= repair != 0;
+  if (repair != 0) leader.damaged |= bit;
 }
 
 void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles) {
@@ -143,7 +143,7 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   }
   if (raft.is_leader() && node.leads_term != raft.term()) {
     node.answered.assign(nodes_.size(), host.clock());
-    node.has_damaged_follower = false;
+    node.damaged = 0;
     node.full = 0;
     node.full_before = node.full;
     node.members = 0;
@@ -215,10 +215,14 @@ void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, C
 
 // Returns true if the leader is still in contact with a quorum, which means that a quorum has
 // answered recent messages. A message is recent if its age is below the minimum election timeout.
-bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node) const {
+// The answers of the followers in the set `ignored` do not count.
+bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node,
+                                    uint32_t ignored) const {
   const Time since = host.clock() - timeout_;
-  return host.node().raft().members().quorum_value<bool>(
-      [&](NodeId id) { return id == host.id() || node.answered[id.value() - 1] > since; });
+  return host.node().raft().members().quorum_value<bool>([&](NodeId id) {
+    const uint64_t number = id.value() - 1;
+    return id == host.id() || (node.answered[number] > since && (ignored >> number & 1) == 0);
+  });
 }
 
 // Treats each new member as if it had just answered the leader. The member then has a full election
@@ -253,11 +257,10 @@ void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
 
 // Called when a leader has stepped down without seeing a newer term. Reports a violation unless it
 // had a good reason: no quorum was answering it, its disk was slow or full, or it was removed from
-// the group. The check is skipped if a follower has reported a damaged log. `node` describes the
-// leader before it stepped down.
+// the group. `node` describes the leader before it stepped down.
 void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
                                         Oracles& oracles) const {
-  if (node.has_damaged_follower || !is_answered(host, node)) return;
+  if (!is_answered(host, node, /*ignored=*/node.damaged)) return;
   if (has_noted(host, {NoteKind::stepped_down_slow_disk, NoteKind::stepped_down_full_disk,
                        NoteKind::stepped_down_removed})) {
     return;
@@ -290,7 +293,7 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
 // for too long.
 void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
                                        Oracles& oracles) const {
-  if (!node.has_damaged_follower && !is_answered(host, node)) {
+  if (!is_answered(host, node, /*ignored=*/0)) {
     oracles.violate("leadership", "a leader leads on although no quorum answers it",
                     fmt::format("{} leads term {}; no quorum has answered anything that it sent "
                                 "within the last {} ms",

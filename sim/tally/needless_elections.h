@@ -111,10 +111,10 @@ class NeedlessElections {
     // `full`). The check that a leader accepts no writes without room on a quorum uses this older
     // value, because the leader makes that decision at the beginning of a step.
     uint32_t full_before = 0;
-    // True if a follower has reported a damaged log since this node became leader. The checks that
-    // depend on whether a quorum answers the leader are then skipped. Such a follower does not
-    // count towards a quorum until it is repaired, and this class cannot tell when the repair ends.
-    bool has_damaged_follower = false;
+    // The followers that have reported a damaged log since this node became leader, with bit 0 for
+    // node 1. The leader does not count such a follower towards a quorum until it is repaired, and
+    // this class cannot tell when the repair ends. So the leader may count it or not.
+    uint32_t damaged = 0;
     // The node's writes that are not durable yet, oldest first. Each pair holds the write's serial
     // number, and its start time on the node's clock. The list is used to check that a leader steps
     // down if a write takes too long.
@@ -130,7 +130,7 @@ class NeedlessElections {
   void check_step_down(const TallyHost& host, const Watched& node, Oracles& oracles) const;
   void check_room(const TallyHost& host, const Watched& node, Oracles& oracles) const;
   void check_leads_on(const TallyHost& host, const Watched& node, Oracles& oracles) const;
-  bool is_answered(const TallyHost& host, const Watched& node) const;
+  bool is_answered(const TallyHost& host, const Watched& node, uint32_t ignored) const;
   static void meet_members(const TallyHost& host, Watched& node);
   static void watch_disk(const TallyHost& host, Watched& node);
   static void on_answer(Watched& leader, NodeId from, Term term, Time sent_at, uint64_t repair,

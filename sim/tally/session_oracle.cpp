@@ -80,6 +80,20 @@ void SessionOracle::remove_expired() {
   for (const auto& [name, key] : keys_) due_ = std::min(due_, key.forgotten_at);
 }
 
+// Returns true if the nodes should accept the new idempotency key in `command`. An address may
+// have fewer keys than its own limit, and fewer than there are free places in the table. Keys for
+// commands and keys for questions are counted separately.
+bool SessionOracle::has_room_for(const LogCommand& command) const {
+  if (keys_.size() >= command.key_count_max) return false;
+  if (command.origin == Origin(0)) return true;
+  const auto held =
+      static_cast<uint64_t>(std::count_if(keys_.begin(), keys_.end(), [&](const auto& each) {
+        return each.second.origin == command.origin &&
+               each.second.is_question == command.command.empty();
+      }));
+  return held < command.origin_key_count_max && held < command.key_count_max - keys_.size();
+}
+
 // Updates keys_ for a command that carries an idempotency key. The nodes remember such a key for
 // some time, so that they do not execute the command again if the client repeats it.
 void SessionOracle::use_key(const LogCommand& command) {
@@ -88,11 +102,12 @@ void SessionOracle::use_key(const LogCommand& command) {
     const bool is_expired = key->second.expires_at < now_;
     if (!is_expired || command.command.empty()) return;
     keys_.erase(key);
-  } else if (keys_.size() >= command.key_count_max) {
+  } else if (!has_room_for(command)) {
     return;
   }
   const LogTime expires_at = later(now_, command.key_lifetime_ns);
-  keys_[command.key] = {expires_at, later(expires_at, command.key_lifetime_ns)};
+  keys_[command.key] = {expires_at, later(expires_at, command.key_lifetime_ns), command.origin,
+                        command.command.empty()};
   due_ = std::min(due_, keys_[command.key].forgotten_at);
 }
 

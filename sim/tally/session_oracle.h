@@ -48,10 +48,13 @@ class SessionOracle {
   struct Key {
     LogTime expires_at;    // until then, no further command with this key is executed
     LogTime forgotten_at;  // until then, the nodes remember the key
+    Origin origin;         // the address of the client that has sent the key
+    bool is_question;      // the client has only asked for the outcome of a command
   };
 
   void follow(const Entry& entry);
   void remove_expired();
+  bool has_room_for(const LogCommand& command) const;
   void use_key(const LogCommand& command);
 
   // The index of the last log entry that this class has read.

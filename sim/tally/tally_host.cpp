@@ -56,6 +56,7 @@ NodeConfig node_config_of(const Params& params) {
   config.session_timeout = ms(workload.session_timeout_ms());
   config.session_count_max = static_cast<uint64_t>(workload.sessions_max());
   config.key_count_max = static_cast<uint64_t>(workload.keys_max());
+  config.origin_key_count_max = config.key_count_max / 4 + 1;
   config.snapshot_log_bytes = static_cast<uint64_t>(raft.snapshot_bytes());
   config.snapshot_interval = ms(raft.snapshot_interval_ms());
   config.snapshot_piece_bytes = static_cast<uint64_t>(raft.snapshot_piece_bytes());
@@ -259,7 +260,26 @@ uint64_t TallyHost::priority() const {
   return scale(bits, 4);
 }
 
+// Doubles some of the node's limits, chosen at random, and resets the others. An operator can
+// change the limits of a running node, so nodes with different limits must still agree.
+void TallyHost::change_limits() {
+  const Duration period = ms(env_.params.raft().limits_ms());
+  if (period == Duration(0) || env_.queue.now() < limits_due_at_) return;
+  limits_due_at_ = env_.queue.now() + period;
+  uint64_t bits = draw(env_.seed, static_cast<uint64_t>(Stream::kLimits), number(),
+                       env_.queue.now().time_since_epoch() / period);
+  NodeLimits limits = node_config_of(env_.params);
+  for (uint64_t* limit :
+       {&limits.waiting_count_max, &limits.session_count_max, &limits.key_count_max,
+        &limits.origin_key_count_max, &limits.snapshot_log_bytes, &limits.kept_log_bytes}) {
+    *limit <<= bits & 1;
+    bits >>= 1;
+  }
+  node_->set_limits(limits);
+}
+
 void TallyHost::run_node() {
+  change_limits();
   node_->set_priority(priority());
   node_->wake();
 }

@@ -52,6 +52,7 @@ class TallyHost final : public Host, private tally::Network {
   bool is_replaced() const override { return disk_number_ > 0 && is_damaged(); }
   const Member* find_in(const Members& members) const override;
   bool request_transfer(NodeId to) override;
+  bool can_choose_successor() const override { return true; }
   bool report_gone(NodeId other) override;
   bool request_snapshot() override;
   bool request_members(std::vector<Member> members, std::string& refusal) override;
@@ -78,6 +79,7 @@ class TallyHost final : public Host, private tally::Network {
 
   void name_directory();
   uint64_t priority() const;
+  void change_limits();
   NodeConfig node_config() const;
   std::string lose_write();
   std::string proposals_text(const std::string& causes) const;
@@ -90,6 +92,8 @@ class TallyHost final : public Host, private tally::Network {
   // The index of the last log entry that the fault LOST_WRITE has removed from this disk, or 0 if
   // there was no such fault. The node has recovered when its durable log reaches this index again.
   LogIndex lost_index_;
+  // When the node gets new limits again (see change_limits()).
+  VirtualTime limits_due_at_;
   // How many times the fault NEW_DISK has replaced this host's data directory by an empty one. The
   // id of the data directory is computed from this number.
   uint64_t disk_number_ = 0;

@@ -143,7 +143,7 @@ void FaultRunner::step(size_t position) {
     apply_links(position, ongoing.flap_cut ? -1 : +1);
     ongoing.flap_cut = !ongoing.flap_cut;
   } else if (fault.kind() == TRANSFER) {
-    transfer(*env_.hosts[ongoing.targets[ongoing.step_count % ongoing.targets.size()]]);
+    transfer(fault, *env_.hosts[ongoing.targets[ongoing.step_count % ongoing.targets.size()]]);
   } else {
     change_members(fault, ongoing.targets);
   }
@@ -346,7 +346,7 @@ bool FaultRunner::strike(const Fault& fault, Host& host) {
     // This fault copies the disk now. When the fault ends, it overwrites the disk with this old
     // copy.
     case OLD_COPY: host.copy_disk(); return true;
-    case TRANSFER: return transfer(host);
+    case TRANSFER: return transfer(fault, host);
     case CHANGE_MEMBERS: return true;  // step() asks the leader for the change
     case TAKE_SNAPSHOT: return snapshot(host);
     default: CHECK(false, "not a fault of hosts: {}", fault_name(fault.kind()));
@@ -410,14 +410,17 @@ bool FaultRunner::damage(const Fault& fault, Host& host) {
 }
 
 // Asks the current leader to hand leadership over to the node `to`. Returns false if there is no
-// leader, if the leader is paused, or if `to` is already the leader.
-bool FaultRunner::transfer(const Host& to) {
+// leader, if the leader is paused, or if `to` is already the leader. But if the fault's target is
+// the role LEADER, the leader is asked to choose its successor itself.
+bool FaultRunner::transfer(const Fault& fault, const Host& to) {
   const Host* leads = leader_of(env_.hosts);
-  if (leads == nullptr || leads == &to || leads->state() != Host::State::kUp) return false;
+  if (leads == nullptr || leads->state() != Host::State::kUp) return false;
+  const bool chooses = lets_leader_choose(fault) && leads->can_choose_successor();
+  if (leads == &to && !chooses) return false;
   Host& from = *env_.hosts[leads->number()];
   if (env_.narrator.on()) env_.narrator.cause(from, "asked to hand over");
   if (env_.story != nullptr) env_.story->touch(from.number());
-  if (from.request_transfer(to.id())) env_.after_step(from);
+  if (from.request_transfer(chooses ? kNoNode : to.id())) env_.after_step(from);
   after_node_end(from, from.take_end());
   return true;
 }

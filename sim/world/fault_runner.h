@@ -156,7 +156,7 @@ class FaultRunner {
   bool strike(const Fault& fault, Host& host);
   bool take_down(const Fault& fault, Host& host);
   bool damage(const Fault& fault, Host& host);
-  bool transfer(const Host& to);
+  bool transfer(const Fault& fault, const Host& to);
   bool snapshot(Host& host);
   bool replace_disk(const Fault& fault, Host& host);
   void change_members(const Fault& fault, const std::vector<uint32_t>& targets);

@@ -156,7 +156,9 @@ class Host : public tally::Clock, private SimDiskHost {
   // wake-up is ignored.
   bool on_wake(uint64_t incarnation);
   bool on_disk(uint64_t operation);
+  // `to` may be kNoNode only if can_choose_successor() returns true.
   virtual bool request_transfer(NodeId to) = 0;
+  virtual bool can_choose_successor() const { return false; }
   // Tells the node that the process of another node has ended.
   virtual bool report_gone(NodeId other) = 0;
   virtual bool request_snapshot() = 0;

@@ -1,6 +1,7 @@
 #include "sim/world/sim_clients.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "core/check.h"
@@ -29,6 +30,7 @@ enum Aspect : uint64_t {
   kAsk,
   kOneNode,
   kNoRetry,
+  kUnreached,
   kLeave = 100,
 };
 
@@ -73,10 +75,11 @@ SimClients::SimClients(uint64_t seed, const Params& params,
     if (percent(bits(number, 0, kOneNode), workload.one_node_percent())) {
       config.nodes = {config.nodes[number % config.nodes.size()]};
       config.forward = true;
+      config.is_in_node = true;
     }
     config.repeats_unknown = has_sessions_;
     client.client.emplace(config);
-    client.breaking.resize(static_cast<size_t>(params_.nodes()));
+    client.links.resize(static_cast<size_t>(params_.nodes()));
     const auto lanes = prober ? 1 : static_cast<uint64_t>(workload.pipeline());
     for (uint64_t lane = 0; lane < lanes; ++lane) {
       client.lanes.emplace_back().id.lane = number * kLanesPerClient + lane + 1;
@@ -209,7 +212,9 @@ void SimClients::begin_command(uint32_t number, uint64_t lane_number) {
   if (lane.operation.manner() == ClientOperation::GUESSED) guess_session(number, lane);
   Client::Execute request = as_request(client, lane);
   if (lane.operation.manner() == ClientOperation::ASKED) {
-    send_once(number, lane, ExecuteOnceRequest{lane.key.key, lane.key.lifetime, request.command});
+    send_once(
+        number, lane,
+        ExecuteOnceRequest{lane.key.key, lane.key.lifetime, request.command, lane.key.origin});
     request.command = {};
     lane.sent_before = now();
   }
@@ -231,7 +236,14 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   if (!has_sessions_ || lane.operation.manner() == ClientOperation::KEYED ||
       lane.operation.manner() == ClientOperation::ASKED) {
     const uint64_t key = bits(lane.id.lane, lane.id.sequence, kKey);
-    lane.key = {{key, draw(key, 0)}, kKeyLifetimeMax};
+    // A command may be executed a second time once its key has expired. So keys expire during the
+    // run only for increments by 0, which may be executed any number of times.
+    const bool is_harmless = lane.operation.has_add() && lane.operation.add() == 0;
+    const Duration lifetime =
+        is_harmless ? ms(params_.workload().attempt_timeout_ms()) : kKeyLifetimeMax;
+    // Every second client has an address, so that the limit on keys for one address applies to it.
+    const uint32_t number = client_of_lane(lane.id.lane);
+    lane.key = {{key, draw(key, 0)}, lifetime, Origin(number % 2 == 1 ? number : 0)};
     execute.identity = lane.key;
   }
   // With ClientOperation::REUSED, the client makes a deliberate mistake: it sends a new command
@@ -373,15 +385,16 @@ void SimClients::check_expired(SimClient& client, const SessionId& own_session, 
 }
 
 void SimClients::on_refused(uint32_t client, NodeId node) {
-  const size_t position = node.value() - 1;
-  if (clients_[client].breaking[position]) return;
-  clients_[client].breaking[position] = true;
+  if (std::exchange(clients_[client].links[node.value() - 1].breaking, true)) return;
   queue_.push(queue_.now() + network_.plain_latency(), EventKind::kClientBroken, client,
               node.value());
 }
 
 void SimClients::on_broken(uint32_t client, NodeId node) {
-  clients_[client].breaking[node.value() - 1] = false;
+  Link& link = clients_[client].links[node.value() - 1];
+  link.breaking = false;
+  link.refuses = percent(draw(bits(client, ++link.broken_count, kUnreached), node.value()),
+                         params_.workload().unreached_percent());
   clients_[client].client->on_broken(now(), node);
   flush(client);
 }
@@ -417,6 +430,7 @@ void SimClients::on_node_down(NodeId node, uint64_t crash_number) {
 void SimClients::flush(uint32_t number) {
   SimClient& client = clients_[number];
   while (!client.client->sends().empty() || !client.client->dones().empty()) {
+    std::set<NodeId> unreached;
     for (Client::Send& send : client.client->sends()) {
       const auto* execute = std::get_if<ExecuteRequest>(&send.request.operation);
       const bool is_own = execute != nullptr && execute->session == client.client->session();
@@ -424,9 +438,17 @@ void SimClients::flush(uint32_t number) {
         client.newest = *execute;
         client.newest_reused = false;
       }
+      if (client.links[send.to.value() - 1].refuses) {
+        unreached.insert(send.to);
+        continue;
+      }
       network_.send({{endpoint(number), endpoint_of(send.to), std::move(send.request)}});
     }
     client.client->sends().clear();
+    for (const NodeId node : unreached) {
+      client.links[node.value() - 1].refuses = false;
+      client.client->on_unreached(now(), node);
+    }
     for (Client::Done& done : std::exchange(client.client->dones(), {})) {
       Lane& lane = client.lanes[done.operation_id];
       if (opens_session(lane)) {

@@ -132,6 +132,16 @@ class SimClients {
     // client has its own list. Empty if the operations are chosen at random.
     std::vector<ClientOperation> given;
   };
+  // The connection from a client to one node.
+  struct Link {
+    // True if the connection is broken, but the client has not noticed yet. The event in which it
+    // will notice is already scheduled.
+    bool breaking = false;
+    // True if the client's next try to connect will fail. The client then knows that its requests
+    // have not reached the node.
+    bool refuses = false;
+    uint64_t broken_count = 0;
+  };
   struct SimClient {
     std::optional<Client> client;
     std::vector<Lane> lanes;
@@ -154,9 +164,7 @@ class SimClients {
     VirtualTime timer_at = VirtualTime::max();
     // The number of the newest timer event. Older timer events are ignored when they arrive.
     uint64_t timer_generation = 0;
-    // For each node: true if the client's connection to it is broken, but the client has not
-    // noticed yet. The event in which it will notice is already scheduled.
-    std::vector<bool> breaking;
+    std::vector<Link> links;  // one for each node
   };
   struct Begun {
     VirtualTime at;

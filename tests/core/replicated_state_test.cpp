@@ -590,6 +590,35 @@ TEST_F(StateHashTest, EmptyStateIsOneStateHoweverReached) {
   EXPECT_EQ(used.state_hash(), fresh.state_hash());
 }
 
+TEST(StateHash, DoesNotDependOnWhenItIsComputed) {
+  ReplicatedState asked_often = counter_state();
+  ReplicatedState asked_once = counter_state();
+  const auto apply = [&](const Bytes& data) {
+    const Entry entry{.index = asked_once.applied_index() + 1,
+                      .term = Term(1),
+                      .log_time = LogTime(0),
+                      .type = EntryType::kCommand,
+                      .data = data};
+    const uint64_t before = asked_often.state_hash();
+    asked_often.apply(entry);
+    asked_once.apply(entry);
+    EXPECT_NE(asked_often.state_hash(), before);
+  };
+  // Use more sessions than may have an outdated hash at the same time.
+  constexpr uint64_t kSessionCount = 100;
+  for (uint64_t i = 0; i < kSessionCount; ++i) apply(open_data(1000, kSessionCount));
+  for (uint64_t number = 1; number <= kSessionCount; ++number) {
+    for (uint64_t sequence = 1; sequence <= 9; ++sequence) {
+      apply(increment_data({.delta = 0,
+                            .session = SessionId(number),
+                            .sequence = sequence,
+                            .first_outstanding = sequence / 2 + 1}));
+    }
+    if (number % 80 == 0) apply(close_data(SessionId(number)));
+  }
+  EXPECT_EQ(asked_once.state_hash(), asked_often.state_hash());
+}
+
 TEST(CounterName, BoundariesOfLengthAndUtf8) {
   EXPECT_NE(counter_name_error(""), "");
   EXPECT_EQ(counter_name_error("x"), "");

@@ -382,6 +382,39 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   EXPECT_EQ(result.spec.operations[1].request(), "delete hosts h2@1");
 }
 
+TEST(Shrink, RepeatsARareCoincidenceInAShortRun) {
+  std::string text =
+      "seed: 1 params { duration_ms: 9000 } "
+      "fault { kind: CRASH trigger { at_ms: 8500 } target { node: 1 } } ";
+  for (int i = 1; i <= 100; ++i) {
+    text += fmt::format("operation {{ client: 0 at_us: {} counter: 'a' add: 1 }} ", i * 89'000);
+  }
+  const RunSpec spec = spec_of(text);
+  // Apart from the original run, the fake run fails only with one seed in 500. So it stops failing
+  // whenever an operation is removed, and trying a few other seeds does not help.
+  ShrinkHooks hooks;
+  hooks.run = [&](const RunSpec& candidate) {
+    const bool is_lucky = candidate.operations.size() == 100 || candidate.seed % 500 == 0;
+    const bool fails = is_lucky && candidate.plan.size() == 1;
+    return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
+  };
+  const ShrinkResult result = shrink(spec, "", hooks);
+  EXPECT_EQ(result.spec.plan.size(), 1u);
+  EXPECT_EQ(result.spec.operations.size(), 0u);
+}
+
+TEST(Shrink, TriesAgainToListRandomOperations) {
+  // With a list of operations, the fake run fails only with the seed 3. So the first try to replace
+  // the random operations with a list does not work.
+  ShrinkHooks hooks;
+  hooks.run = [](const RunSpec& spec) {
+    return spec.operations.empty() || spec.seed == 3 ? pretend(spec) : report("ok", "");
+  };
+  const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
+  ASSERT_EQ(result.spec.operations.size(), 1u);
+  EXPECT_EQ(result.spec.operations[0].add(), 42);
+}
+
 TEST(Shrink, LowersTheEntryThatAFaultWaitsFor) {
   // The fake run fails only if the fault waits for the entry of the increment by 40.
   ShrinkHooks hooks;

@@ -59,6 +59,31 @@ TEST(Swarm, ARunThatBeginsLikeAScenarioKnowsItsName) {
   }
 }
 
+TEST(Swarm, AVariedScenarioGetsRandomFaultsBeforeItEnds) {
+  std::set<int64_t> crash_times;
+  int early_count = 0;
+  for (uint64_t seed = 1; seed <= 40; ++seed) {
+    const RunSpec spec = small(
+        "name: 'own' varied: true params { raft { inflight_appends: 3 } } "
+        "fault { kind: CRASH trigger { at_ms: 600 } target { node: 1 } duration_ms: 77 }",
+        seed);
+    EXPECT_EQ(spec.begins_like, "own");
+    EXPECT_EQ(spec.params.raft().inflight_appends(), 3);
+    ASSERT_GE(spec.plan.size(), 2u);
+    crash_times.insert(spec.plan.back().trigger().at_ms());
+    if (spec.params.faults().calm_start_ms() < 1000) ++early_count;
+  }
+  EXPECT_GT(crash_times.size(), 3u);
+  EXPECT_GT(early_count, 10);
+}
+
+TEST(Swarm, AVariedScenarioMayNotExpectAnything) {
+  Scenario scenario;
+  ASSERT_EQ(parse_scenario("varied: true expect { violation: 'liveness' }", "test", scenario), "");
+  RunSpec spec;
+  EXPECT_NE(make_run_spec(scenario, 1, {}, spec).find("can be varied only"), std::string::npos);
+}
+
 uint64_t seen(const RunResult& result, NoteKind kind) {
   return result.notes[static_cast<size_t>(kind)];
 }
@@ -938,6 +963,12 @@ TEST(Sessions, ClientsThatLeaveOpenNewOnes) {
   EXPECT_TRUE(tells(trace, "asks n1: close session") || tells(trace, "asks n2: close session") ||
               tells(trace, "asks n3: close session"));
   EXPECT_EQ(seen(result, NoteKind::session_unknown), 0u);
+}
+
+TEST(Transfer, ToTheRoleLeaderLetsTheLeaderChoose) {
+  const RunResult result = run(small(fault("kind: TRANSFER target { role: LEADER }")));
+  expect_ok(result);
+  EXPECT_EQ(seen(result, NoteKind::transfer_sent), 1u);
 }
 
 TEST(Cuts, FromClientsToo) {

@@ -1143,6 +1143,21 @@ TEST(WalSnapshot, ComesBackWithItsPieces) {
   EXPECT_EQ(node.pieces_read, (std::vector<std::pair<uint64_t, std::string>>{{1, "two"}, {0, ""}}));
 }
 
+TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
+  Node node(1);
+  node.start();
+  node.write(run_of(1, 5));
+  ASSERT_TRUE(node.write_snapshot(mark(3), {"old"}));
+  const std::string old_file(node.world.disk.media(snapshot_name(LogIndex(3))).value());
+  ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
+  node.wal->read_piece(*node.wal->snapshot(), 0);
+  node.world.run();
+  node.world.poke(snapshot_name(LogIndex(4)), 0, old_file);
+  node.wal->read_piece(*node.wal->snapshot(), 0);
+  node.world.run();
+  EXPECT_EQ(node.pieces_read, (std::vector<std::pair<uint64_t, std::string>>{{0, "new"}, {0, ""}}));
+}
+
 TEST(WalSnapshot, CompactionRemovesWholeSegmentsAndKeepsTheRest) {
   Node node(1);
   node.start();

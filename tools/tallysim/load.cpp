@@ -68,6 +68,13 @@ std::string load(const std::string& name_or_file, Loaded& loaded) {
     loaded.scenario = sim::swarm_scenario();
     return {};
   }
+  if (constexpr std::string_view kLike = "like:"; name_or_file.starts_with(kLike)) {
+    const std::string error = load(name_or_file.substr(kLike.size()), loaded);
+    loaded.capsule.reset();
+    loaded.scenario.clear_expect();
+    loaded.scenario.set_varied(true);
+    return error;
+  }
   std::error_code error;
   fs::path path = name_or_file;
   if (!fs::is_regular_file(path, error)) {

@@ -1,0 +1,42 @@
+// Finds and changes the numbers in the text of a client's request. Shrinking needs this because a
+// number may be a log index, which must change when earlier commands are removed.
+#pragma once
+
+#include <cctype>
+#include <charconv>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "sim/plan/scenario.pb.h"
+
+namespace tally::sim {
+
+// The position and the value of a number within the text of a client's request.
+struct NumberInText {
+  size_t offset = 0;
+  size_t length = 0;
+  int64_t value = 0;
+};
+
+// Returns the numbers in `text`. Digits at the end of a name, as in "h2", do not count.
+inline std::vector<NumberInText> numbers_in(const std::string& text) {
+  std::vector<NumberInText> numbers;
+  for (size_t offset = 0; offset < text.size(); ++offset) {
+    const auto previous = static_cast<unsigned char>(offset == 0 ? ' ' : text[offset - 1]);
+    if (text[offset] < '1' || text[offset] > '9' || std::isalnum(previous) != 0) continue;
+    int32_t value = 0;  // a larger number cannot be a log index of a simulated run
+    const char* begin = text.data() + offset;
+    const auto [end, error] = std::from_chars(begin, text.data() + text.size(), value);
+    if (error == std::errc()) numbers.push_back({offset, static_cast<size_t>(end - begin), value});
+  }
+  return numbers;
+}
+
+// Adds `amount` to a number in the operation's request.
+inline void add_to_number(ClientOperation& operation, const NumberInText& number, int64_t amount) {
+  operation.mutable_request()->replace(number.offset, number.length,
+                                       std::to_string(number.value + amount));
+}
+
+}  // namespace tally::sim

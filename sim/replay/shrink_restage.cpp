@@ -1,0 +1,136 @@
+#include "sim/replay/shrink_restage.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "core/draw.h"
+#include "sim/plan/plan.h"
+#include "sim/replay/shrink_numbers.h"
+
+namespace tally::sim {
+namespace {
+
+constexpr int64_t kFaultsMax = 6;
+constexpr int64_t kOperationsMax = 20;
+
+// The random choices of one attempt.
+class Dice {
+ public:
+  explicit Dice(uint64_t attempt) : attempt_(attempt) {}
+  int64_t between(int64_t low, int64_t high) {
+    const uint64_t bits = draw(attempt_, ++count_);
+    return low + static_cast<int64_t>(scale(bits, static_cast<uint64_t>(high - low) + 1));
+  }
+  bool one_in(int64_t count) { return between(1, count) == 1; }
+
+ private:
+  const uint64_t attempt_;
+  uint64_t count_ = 0;
+};
+
+// Chooses where the end of the run begins: shortly before one of the last few faults.
+int64_t draw_begin_ms(const RunSpec& spec, int64_t end_ms, Dice& dice) {
+  std::vector<int64_t> times = {end_ms};
+  for (const Fault& fault : spec.plan) {
+    if (fault.trigger().has_at_ms()) times.push_back(std::min(fault.trigger().at_ms(), end_ms));
+  }
+  std::sort(times.rbegin(), times.rend());
+  const int64_t which = dice.between(0, std::min(std::ssize(times) - 1, kFaultsMax));
+  const int64_t lead_ms = dice.between(0, 6 * spec.params.raft().election_timeout_ms());
+  return std::max<int64_t>(0, times[static_cast<size_t>(which)] - lead_ms);
+}
+
+// Returns the faults of the short run, which begins at `begin_ms` of the original run.
+std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice) {
+  const Params::Raft& raft = spec.params.raft();
+  const int64_t shift_ms_max = dice.one_in(3) ? raft.election_timeout_ms() : raft.heartbeat_ms();
+  std::vector<Fault> plan;
+  for (Fault fault : spec.plan) {
+    Trigger& trigger = *fault.mutable_trigger();
+    if (trigger.has_at_ms() && trigger.at_ms() < begin_ms) {
+      // An earlier fault may have prepared the failure, for example by changing the members.
+      if (!dice.one_in(std::ssize(spec.plan))) continue;
+      trigger.set_at_ms(dice.between(0, 3 * raft.election_timeout_ms()));
+    } else if (trigger.has_at_ms()) {
+      const int64_t shift_ms = dice.one_in(2) ? dice.between(-shift_ms_max, shift_ms_max) : 0;
+      trigger.set_at_ms(std::max<int64_t>(0, trigger.at_ms() - begin_ms + shift_ms));
+    } else {
+      if (dice.between(1, std::ssize(spec.plan)) > kFaultsMax) continue;
+      trigger.set_from_ms(std::max<int64_t>(0, trigger.from_ms() - begin_ms));
+      trigger.clear_deadline_ms();
+    }
+    if (fault.has_place()) fault.set_place(dice.between(0, kPlaceMax));
+    plan.push_back(std::move(fault));
+  }
+  return plan;
+}
+
+// Returns the operations of the short run, which begins at `begin_ms` of the original run. They are
+// a random selection from the original run's last operations.
+std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_ms, Dice& dice) {
+  std::vector<ClientOperation> late;
+  for (ClientOperation operation : spec.operations) {
+    operation.set_at_us(operation.at_us() - begin_ms * 1000);
+    if (operation.at_us() >= 0) late.push_back(std::move(operation));
+  }
+  std::stable_sort(late.begin(), late.end(),
+                   [](const auto& a, const auto& b) { return a.at_us() < b.at_us(); });
+  if (late.empty()) return {spec.operations.front()};
+  // Choose `wanted` operations among the last `left`, each with the same probability.
+  int64_t wanted = std::min(std::ssize(late), dice.between(kOperationsMax / 2, kOperationsMax));
+  std::vector<ClientOperation> chosen;
+  for (int64_t left = dice.between(wanted, std::ssize(late)); left > 0; --left) {
+    if (dice.between(1, left) > wanted) continue;
+    chosen.push_back(late.end()[-left]);
+    --wanted;
+  }
+  return chosen;
+}
+
+// A request may name a log index, such as the version of a record. The short run has far fewer log
+// entries, so this function replaces large numbers with indexes that the short run can have.
+void lower_numbers(std::vector<ClientOperation>& operations, Dice& dice) {
+  int64_t index_max = 3;  // the log begins with a few entries that contain no command
+  for (ClientOperation& operation : operations) {
+    const std::vector<NumberInText> numbers = numbers_in(operation.request());
+    // Go backwards, because a change moves the rest of the text.
+    for (auto number = numbers.rbegin(); number != numbers.rend(); ++number) {
+      if (number->value <= index_max) continue;
+      add_to_number(operation, *number, dice.between(1, index_max) - number->value);
+    }
+    if (!operation.get()) ++index_max;
+  }
+}
+
+// Many operations may have been needed to cause a snapshot, or to keep a follower busy. In some
+// attempts, earlier snapshots or a slower network make up for the missing operations.
+void change_params(Params& params, Dice& dice) {
+  if (dice.one_in(2)) {
+    Params::Raft& raft = *params.mutable_raft();
+    raft.set_snapshot_bytes(std::max<int64_t>(30, raft.snapshot_bytes() / dice.between(1, 8)));
+  }
+  if (dice.one_in(3)) {
+    Params::Network& network = *params.mutable_network();
+    const int64_t slow_us = params.raft().election_timeout_ms() * 1000 / dice.between(10, 40);
+    network.set_latency_us_max(std::max(network.latency_us_max(), slow_us));
+  }
+}
+
+}  // namespace
+
+RunSpec restaged(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt) {
+  Dice dice(attempt);
+  const int64_t end_ms = std::min(failed_at_ms, spec.params.duration_ms());
+  const int64_t begin_ms = draw_begin_ms(spec, end_ms, dice);
+  RunSpec shorter = spec;
+  shorter.seed = attempt;
+  shorter.plan = draw_faults(spec, begin_ms, dice);
+  if (!spec.operations.empty()) shorter.operations = draw_operations(spec, begin_ms, dice);
+  if (dice.one_in(2)) lower_numbers(shorter.operations, dice);
+  change_params(shorter.params, dice);
+  shorter.noise.clear();
+  shorter.params.set_duration_ms(end_ms - begin_ms + spec.params.raft().election_timeout_ms());
+  return shorter;
+}
+
+}  // namespace tally::sim
