@@ -75,7 +75,7 @@ bool Counters::apply(LogTime /*time*/, std::string_view command, std::string& re
   size_t failed_count = 0;
   for (; !command.empty(); ++count) {
     Increment increment;
-    CHECK(take_operation(command, increment), "a command in the log is not valid");
+    CHECK(take_operation(command, increment), "not a command for counters");
     CounterAnswer answer = add(increment);
     if (increment.wants_name_hash) answer.name_hash = counter_name_hash(increment.name);
     if (answer.error != CounterAnswer::Error::kNone) ++failed_count;
@@ -90,6 +90,11 @@ auto Counters::find(std::string_view name) -> Capture::Map::iterator {
 
 CounterAnswer Counters::add(const Increment& increment) {
   const auto found = find(increment.name);
+  if (found == counters_.end()) {
+    // The name of an existing counter has already been checked.
+    const std::string error = counter_name_error(increment.name);
+    CHECK(error.empty(), "a command in the log is not valid: {}", error);
+  }
   const int64_t old_value = found == counters_.end() ? 0 : found->second.value;
   int64_t new_value = 0;
   if (__builtin_add_overflow(old_value, increment.delta, &new_value)) {

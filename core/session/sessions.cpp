@@ -16,8 +16,8 @@ namespace {
 // sessions plus this constant.
 constexpr size_t kDeadlinesSlack = 64;
 
-// At most this many sessions have a hash that is out of date. The limit keeps Sessions::hash()
-// fast.
+// A session's hash is not computed again after every change, but only later. At most this many
+// sessions may wait for that, so that Sessions::hash() never has much to catch up on.
 constexpr size_t kChangedSessionsMax = 64;
 
 // The first input of each hash in this file. It makes sure that a session and an answer get
@@ -160,7 +160,7 @@ void Sessions::forget_answers_before(uint64_t first_outstanding, Session& sessio
     Place& place = session.place_of(session.first_outstanding + i);
     place.sequence = 0;
     place.hash = 0;
-    // Free the memory of a long reply. A short reply is stored inside the string object.
+    // Free the memory of a long reply. A short reply has no memory of its own to free.
     std::string& reply = place.remembered.answer.reply;
     if (reply.capacity() > sizeof(reply)) std::string().swap(reply);
   }

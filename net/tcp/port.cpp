@@ -110,9 +110,9 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
   Inbound* inbound = find_inbound(envelope.to.value());
   if (inbound == nullptr || !inbound->connection->is_open()) return;
   if (!inbound->dirty && !dirty_.empty()) {
-    // These are the first answers for this client, so the previous client probably has all of its
-    // answers. If they are many, send them now. That client can then work on them while this node
-    // is still answering the others.
+    // The node is turning from one client to the next, so it has probably queued all answers for
+    // the previous client. If that queue is long, send it now instead of at the end of the
+    // iteration. The previous client can then continue while the node is still busy.
     const auto previous = inbound_.find(dirty_.back());
     if (previous != inbound_.end() && previous->second.connection->queued_bytes() >= kEarlyBytes) {
       previous->second.connection->send_early();

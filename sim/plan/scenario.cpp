@@ -345,7 +345,8 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
     return "a scenario can be varied only if it has neither `swarm` nor `expect`, and runs a "
            "single group of Tally nodes";
   }
-  // A change may contradict the scenario or an option --set. The scenario then runs unchanged.
+  // The random variation might be invalid, for example because it conflicts with a parameter that
+  // the user has set with --set. In that case, run the scenario without any variation.
   RunSpec varied;
   if (make_run_spec(vary(plain, seed), seed, assignments, varied).empty()) {
     spec = std::move(varied);

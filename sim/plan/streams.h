@@ -57,8 +57,8 @@ enum class Stream : uint64_t {
   // The random numbers that choose the priorities of the nodes. A leader hands leadership over to a
   // node with a higher priority. Each node gets a new number whenever the priorities change.
   kPriority = 14,
-  // The random numbers that choose a node's limits, such as the number of open sessions. Each node
-  // gets a new number whenever the limits change.
+  // The random numbers that choose a node's limits, such as the maximum number of open sessions.
+  // The limits are chosen again at regular intervals.
   kLimits = 15,
 };
 

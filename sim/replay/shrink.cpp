@@ -84,9 +84,9 @@ constexpr int64_t kHangEvents = 200'000;
 // A run counts as short if it has at most this many operations and faults.
 constexpr size_t kShortOperationsMax = 20;
 constexpr size_t kShortFaultsMax = 10;
-// After each round that leaves the failing run long, this many events are spent on the search for a
-// short run that fails in the same way. Each try counts as kEventsPerStart additional events,
-// because starting a run takes about as long as simulating them.
+// If normal shrinking does not make a failing run short, shrinking searches for another short run
+// that fails in the same way. One search may simulate kEventsForRestaging events. Starting a run
+// takes time, too, so each run counts as kEventsPerStart additional events.
 constexpr int64_t kEventsForRestaging = 5'000'000;
 constexpr int64_t kEventsPerStart = 2000;
 constexpr int kRoundsMax = 8;

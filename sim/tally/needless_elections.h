@@ -112,8 +112,8 @@ class NeedlessElections {
     // value, because the leader makes that decision at the beginning of a step.
     uint32_t full_before = 0;
     // The followers that have reported a damaged log since this node became leader, with bit 0 for
-    // node 1. The leader does not count such a follower towards a quorum until it is repaired, and
-    // this class cannot tell when the repair ends. So the leader may count it or not.
+    // node 1. The leader ignores their answers until they are repaired. This oracle cannot tell
+    // when a repair ends, so it accepts both: the leader may count their answers, or ignore them.
     uint32_t damaged = 0;
     // The node's writes that are not durable yet, oldest first. Each pair holds the write's serial
     // number, and its start time on the node's clock. The list is used to check that a leader steps

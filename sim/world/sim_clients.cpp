@@ -241,7 +241,8 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
     const bool is_harmless = lane.operation.has_add() && lane.operation.add() == 0;
     const Duration lifetime =
         is_harmless ? ms(params_.workload().attempt_timeout_ms()) : kKeyLifetimeMax;
-    // Every second client has an address, so that the limit on keys for one address applies to it.
+    // The nodes limit how many idempotency keys one IP address may use. To test this limit, clients
+    // with an odd number get an address. Origin(0) means that a client has none.
     const uint32_t number = client_of_lane(lane.id.lane);
     lane.key = {{key, draw(key, 0)}, lifetime, Origin(number % 2 == 1 ? number : 0)};
     execute.identity = lane.key;

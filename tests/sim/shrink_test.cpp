@@ -384,14 +384,14 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
 
 TEST(Shrink, RepeatsARareCoincidenceInAShortRun) {
   std::string text =
-      "seed: 1 params { duration_ms: 9000 } "
-      "fault { kind: CRASH trigger { at_ms: 8500 } target { node: 1 } } ";
+      "seed: 1 params { duration_ms: 5000 } "
+      "fault { kind: CRASH trigger { at_ms: 4500 } target { node: 1 } } ";
   for (int i = 1; i <= 100; ++i) {
-    text += fmt::format("operation {{ client: 0 at_us: {} counter: 'a' add: 1 }} ", i * 89'000);
+    text += fmt::format("operation {{ client: 0 at_us: {} counter: 'a' add: 1 }} ", i * 49'000);
   }
   const RunSpec spec = spec_of(text);
-  // Apart from the original run, the fake run fails only with one seed in 500. So it stops failing
-  // whenever an operation is removed, and trying a few other seeds does not help.
+  // The fake simulator reports a failure if a run has all 100 operations. A shorter run fails only
+  // with one seed in 500, so shrinking must try hundreds of seeds to remove any operation.
   ShrinkHooks hooks;
   hooks.run = [&](const RunSpec& candidate) {
     const bool is_lucky = candidate.operations.size() == 100 || candidate.seed % 500 == 0;

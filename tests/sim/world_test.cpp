@@ -297,8 +297,15 @@ TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
   EXPECT_EQ(spec.plan[0].kind(), TRANSFER);
   EXPECT_EQ(spec.plan[1].kind(), CRASH);
   expect_ok(run(spec));
+  // Without the crash, nothing happens if the transfer names the node that already leads.
   spec.plan.pop_back();
-  EXPECT_EQ(run(spec).verdict, RunVerdict::kVacuous);
+  int vacuous_count = 0;
+  for (int64_t node = 1; node <= spec.params.nodes(); ++node) {
+    spec.plan[0].clear_target();
+    spec.plan[0].add_target()->set_node(node);
+    if (run(spec).verdict == RunVerdict::kVacuous) ++vacuous_count;
+  }
+  EXPECT_GE(vacuous_count, 1);
 }
 
 TEST(Plan, WithACertainFaultStaysAsItWasDrawn) {
@@ -751,7 +758,8 @@ TEST(Cuts, AFalseAlarmDoesNotReplaceTheLeader) {
 
 TEST(Administration, ATransferToTheLeaderItselfDoesNothing) {
   const RunResult result =
-      run(small(fault("kind: TRANSFER target { role: LEADER }", "at_ms: 800") +
+      run(small(fault("kind: TRANSFER target { role: SUBJECT }",
+                      "when { note { name: 'became_leader' } } after_ms: 50") +
                 fault("kind: CRASH target { node: 1 } duration_ms: 100", "at_ms: 900")));
   expect_ok(result);
   EXPECT_EQ(result.faults_idle, 1u);

@@ -1152,7 +1152,11 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
-  node.world.poke(snapshot_name(LogIndex(4)), 0, old_file);
+  // Overwrite the new file with the old one. The store ignores the end of this write, because the
+  // token does not belong to its current snapshot.
+  node.world.disk.write(snapshot_name(LogIndex(4)), 0, std::as_bytes(std::span(old_file)),
+                        SnapshotStore::kFirstToken);
+  node.world.run();
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
   EXPECT_EQ(node.pieces_read, (std::vector<std::pair<uint64_t, std::string>>{{0, "new"}, {0, ""}}));
