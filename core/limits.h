@@ -6,7 +6,7 @@
 // 1. Declare it here.
 // 2. Add a row to the table of tallyd's options in net/server/config.cpp.
 // 3. If simulated runs should vary the limit, add a parameter to sim/plan/scenario.proto, and copy
-//    its value in Host::node_config().
+//    its value in node_config_of() (sim/tally/tally_host.cpp).
 #pragma once
 
 #include <chrono>

@@ -37,6 +37,19 @@ CORE_PROGRAM = """
 #include <tally/core/counter/counters.h>
 int main() { return tally::Counters().value("hits") == 0 ? 0 : 1; }
 """
+# A server with a listener, which ends the program as soon as its node leads.
+LISTENING_SERVER = """
+#include <tally/core/node/node.h>
+#include <tally/serve.h>
+#include <cstdlib>
+#include "locks.h"
+struct Listener : tally::LeaderListener {
+  void on_leader(tally::NodeId leader, tally::Term) override {
+    if (leader == tally::NodeId(1)) std::_Exit(42);
+  }
+} listener;
+int main(int argc, char** argv) { return tally::serve(argc, argv, Locks(), &listener); }
+"""
 # C++ code for a function crash(), which a test inserts into singlesim.cpp. The environment variable
 # CRASH selects how the function crashes.
 CRASHES = """
@@ -142,6 +155,15 @@ class LibraryTest(unittest.TestCase):
         finally:
             node.terminate()
             self.assertEqual(node.wait(), 0)
+
+    def test_a_listener_hears_of_the_leader(self):
+        source = self.example / "lockd.cpp"
+        self.addCleanup(source.write_text, source.read_text(encoding="utf-8"), encoding="utf-8")
+        source.write_text(LISTENING_SERVER, encoding="utf-8")
+        self.build()
+        run("timeout", 30, self.example / "build" / "lockd", "--id", "1", "--data",
+            self.home / "listener", "--peers", f"1=127.0.0.1:{free_ports(1)[0]}", "--bootstrap",
+            code=42)
 
     def test_a_state_machine_in_python(self):
         environment = dict(os.environ, TALLY_LIBRARY=str(self.prefix / "lib" / "libtally.so"))

@@ -144,7 +144,7 @@ std::string make_options(const Flags& flags, size_t descriptor_limit, ServerOpti
   return {};
 }
 
-int run(int argc, char** argv, const StateMachine& machine) {
+int run(int argc, char** argv, const StateMachine& machine, LeaderListener* listener) {
   const std::string program = file_name_of_program(argc, argv);
   occupy_standard_descriptors();
   std::signal(SIGPIPE, SIG_IGN);
@@ -173,6 +173,7 @@ int run(int argc, char** argv, const StateMachine& machine) {
   sigemptyset(&signals);
   for (const int signal : {SIGTERM, SIGINT, SIGHUP, SIGUSR2}) sigaddset(&signals, signal);
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  options.leader_listener = listener;
   // After the signal SIGHUP, the server calls this function to read the options again.
   Server server(options, machine,
                 [&](ServerOptions& fresh) { return make_options(flags, descriptor_limit, fresh); });
@@ -185,6 +186,6 @@ int run(int argc, char** argv, const StateMachine& machine) {
 }  // namespace
 }  // namespace tally::tools
 
-int tally::serve(int argc, char** argv, const StateMachine& machine) {
-  return tools::run(argc, argv, machine);
+int tally::serve(int argc, char** argv, const StateMachine& machine, LeaderListener* listener) {
+  return tools::run(argc, argv, machine, listener);
 }

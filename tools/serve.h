@@ -10,10 +10,16 @@
 
 namespace tally {
 
+class LeaderListener;  // see core/node/node.h
+
 // Runs a node that replicates `machine`, until a signal or an error ends it. Returns the exit code
 // of the program. `--help` lists the options. The options for Redis clients work only if `machine`
 // is Tally's state machine for counters.
+//
+// If `listener` is not null, it is told whenever the leader changes. The node waits for each of
+// these calls, so they must be short. If the process hosts several groups (--groups), the listener
+// hears only about the first one.
 // REQUIRES: `machine` is in its initial state, and the process has only one thread.
-int serve(int argc, char** argv, const StateMachine& machine);
+int serve(int argc, char** argv, const StateMachine& machine, LeaderListener* listener = nullptr);
 
 }  // namespace tally

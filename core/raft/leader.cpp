@@ -759,7 +759,7 @@ void Raft::choose_deferred() {
   // - all followers while the voters are changing, because a commit then needs two quorums.
   size_t wanted = members().is_changing()
                       ? leading_->followers.size()
-                      : members().voter_count() / 2 + 1 - (durable_index_ >= commit_index_ ? 1 : 0);
+                      : members().majority_count() - (durable_index_ >= commit_index_ ? 1 : 0);
   const auto choose = [&](Progress& progress) {
     const bool made_it = progress.repair == 0 && progress.match_index >= commit_index_ &&
                          members().is_voter(progress.id);

@@ -77,6 +77,8 @@ class Members {
   const std::vector<Member>& list() const { return members_; }
   // Returns how many of the members in list() vote. The others are learners.
   size_t voter_count() const;
+  // Returns how many of these voters are a majority.
+  size_t majority_count() const { return voter_count() / 2 + 1; }
   // Returns true if a change of the voters has begun and has not ended.
   bool is_changing() const { return !previous_.empty(); }
   // Returns the members that belong to the group now, sorted by id. During a change, these are all

@@ -89,6 +89,7 @@ void append_log_command(const LogCommand& command, std::string& data) {
 bool read_log_command(std::string_view& data, LogCommand& command) {
   PackedReader reader(data);
   command.kind = static_cast<LogCommand::Kind>(reader.number());
+  command.command = {};
   switch (command.kind) {
     case LogCommand::Kind::kOpenSession:
       command.session = SessionId(0, reader.bits());

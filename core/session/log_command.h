@@ -91,7 +91,8 @@ void append_log_command(const LogCommand& command, std::string& data);
 
 // Parses the first command in `data` into `command`, and advances `data` past it. `command` points
 // into the original bytes, so they must outlive it. Fields that this kind of command does not use
-// keep their old values. Returns false if the bytes are not a valid command.
+// keep their old values, except that `command.command` becomes empty. Returns false if the bytes
+// are not a valid command.
 bool read_log_command(std::string_view& data, LogCommand& command);
 
 }  // namespace tally

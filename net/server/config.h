@@ -21,6 +21,8 @@
 
 namespace tally {
 
+class LeaderListener;
+
 // The options of tallyd. The options that limit requests, sessions, keys, records and snapshots are
 // declared in core/limits.h.
 struct ServerOptions : NodeLimits {
@@ -85,6 +87,9 @@ struct ServerOptions : NodeLimits {
   // sessions.
   uint64_t address_session_count_max = 12'000;
   uint64_t segment_bytes = uint64_t{64} << 20;  // the size of each log file
+  // Is told when the leader of the first group changes, or null. It comes from the program's code
+  // (see serve()), so it has no flag.
+  LeaderListener* leader_listener = nullptr;
 };
 
 // The description of one option: a row of the table server_options().

@@ -288,6 +288,9 @@ std::string HostedGroup::start_node() {
   config.raft.voters = node_file_.voters();
   config.raft.aligns_heartbeats = !is_alone();
   node_ = std::make_unique<Node>(config, clock, network, *wal_, machine_->make_new());
+  if (name_ == groups_of(options_).front().name) {
+    node_->set_leader_listener(options_.leader_listener);
+  }
   node_->start();
   disk_->deliver();
   if (!node_->running()) {

@@ -338,7 +338,10 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
                              ScenarioPart* culprit) {
   Scenario plain = scenario;
   plain.clear_varied();
-  const std::string error = make_run_spec(plain, seed, assignments, spec, culprit);
+  // vary() uses the scenario's own parameters, so they must be valid without the --set options,
+  // too.
+  std::string error = make_run_spec(plain, seed, {}, spec, culprit);
+  if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;
   if (scenario.swarm() || !scenario.expect().empty() || make_system(spec.params) != nullptr) {
     if (culprit != nullptr) *culprit = {"varied", -1, {}};

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <vector>
 
 #include "core/check.h"
 #include "core/draw.h"
@@ -162,7 +163,11 @@ Scenario vary(const Scenario& scenario, uint64_t seed) {
   story.mutable_params()->MergeFrom(scenario.params());
   change_params(drawer, drawn, *story.mutable_params());
   add_random_faults(drawer, drawn, *story.mutable_params());
-  for (Fault fault : scenario.fault()) {
+  std::vector<Fault> faults;
+  for (const Fault& fault : scenario.fault()) {
+    for (Fault& one : without_repeats(fault)) faults.push_back(std::move(one));
+  }
+  for (Fault& fault : faults) {
     change_times(drawer, fault);
     // Remove the id that the scenario file gives to this fault, because a random fault that is
     // added later could get the same id. complete_plan() assigns a new one.
