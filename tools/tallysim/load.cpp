@@ -69,6 +69,9 @@ std::string load(const std::string& name_or_file, Loaded& loaded) {
     return {};
   }
   if (constexpr std::string_view kLike = "like:"; name_or_file.starts_with(kLike)) {
+    if (name_or_file == kLike) {
+      return "--scenario like: names no scenario. Add a name or a file, as in like:figure-8";
+    }
     const std::string error = load(name_or_file.substr(kLike.size()), loaded);
     loaded.capsule.reset();
     loaded.scenario.clear_expect();
