@@ -115,12 +115,11 @@ std::string Requests::command_error(std::string_view command) const {
                      kCommandBytesMax);
 }
 
-// Returns how many more records, such as counters, may be created before the number of all records
-// reaches record_count_max.
+// Returns how many more records, such as counters, the state machine may create. The limit is
+// record_count_max.
 //
-// On the leader, the number of all records includes the records that accepted commands will create
-// once they are applied. On a follower, it is only an estimate, because the follower's state may be
-// out of date.
+// The leader also counts the records of commands that it has accepted but not yet applied. A
+// follower can only estimate the result, because its state may be out of date.
 uint64_t Requests::room_for_records() const {
   const uint64_t used = node_.state.machine().record_count() + awaited_record_count_;
   return node_.config.record_count_max - std::min(node_.config.record_count_max, used);

@@ -89,10 +89,12 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
 // Appends `command` to the data of a log entry.
 void append_log_command(const LogCommand& command, std::string& data);
 
-// Parses the first command in `data` into `command`, and advances `data` past it. `command` points
-// into the original bytes, so they must outlive it. Fields that this kind of command does not use
-// keep their old values, except that `command.command` becomes empty. Returns false if the bytes
-// are not a valid command.
+// Parses the first command in `data` into `command`, and advances `data` past it. Returns false if
+// the bytes are not a valid command.
+//
+// The field LogCommand::command points into the original bytes, so these bytes must outlive it. The
+// field is empty if the command only opens or closes a session. Other fields that a command does
+// not use keep their old values.
 bool read_log_command(std::string_view& data, LogCommand& command);
 
 }  // namespace tally

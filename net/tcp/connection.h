@@ -137,8 +137,8 @@ class Connection final : private Watcher {
   // when the socket accepts more. Returns false if the connection has failed. In this case, the
   // owner may already have destroyed this object.
   bool flush();
-  // Tries once to send the queued bytes. Unlike flush(), it never reports a broken connection, so
-  // it may be called at any time. The caller must still call flush() later.
+  // Sends as many queued bytes as the socket accepts right now, and ignores errors. The caller must
+  // still call flush() later, which sends the rest and reports a broken connection.
   void send_early();
   size_t queued_bytes() const { return out_.size() - out_begin_; }
 

@@ -110,9 +110,9 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
   Inbound* inbound = find_inbound(envelope.to.value());
   if (inbound == nullptr || !inbound->connection->is_open()) return;
   if (!inbound->dirty && !dirty_.empty()) {
-    // The node is turning from one client to the next, so it has probably queued all answers for
-    // the previous client. If that queue is long, send it now instead of at the end of the
-    // iteration. The previous client can then continue while the node is still busy.
+    // This is the first answer for this client, so the previous client's answers are probably
+    // complete. If they are many, send them now instead of at the end of the event loop's
+    // iteration. The previous client can then work while this node answers the others.
     const auto previous = inbound_.find(dirty_.back());
     if (previous != inbound_.end() && previous->second.connection->queued_bytes() >= kEarlyBytes) {
       previous->second.connection->send_early();

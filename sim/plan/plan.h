@@ -79,7 +79,8 @@ PlanError complete_plan(std::vector<Fault>& plan, const Params& params, size_t& 
 
 // Returns true if the fault stops its target nodes, and they stay down until the fault ends.
 bool takes_down(const Fault& fault);
-// Returns true if this fault of the kind TRANSFER asks the leader to choose its successor itself.
+// A TRANSFER fault asks the leader to hand leadership over. Returns true if `transfer` names no
+// successor, and leaves the choice to the leader.
 bool lets_leader_choose(const Fault& transfer);
 // Returns true if the fault lasts for a set duration and then ends. Returns false in two cases:
 // - The fault is over at once, as damage to a disk is.

@@ -332,14 +332,15 @@ std::string parse_scenario(std::string_view text, std::string_view name, Scenari
 
 namespace {
 
-// Does the work of make_run_spec() for a scenario that says `varied: true`.
+// Fills `spec` with a random variation of `scenario`: slightly different times, and additional
+// faults. Returns an error message, or an empty string on success.
 std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
                              const std::vector<std::string>& assignments, RunSpec& spec,
                              ScenarioPart* culprit) {
   Scenario plain = scenario;
   plain.clear_varied();
-  // vary() uses the scenario's own parameters, so they must be valid without the --set options,
-  // too.
+  // Check the scenario twice, without and with the user's --set options. The first check is needed
+  // because vary() reads the parameters in the file, even those that --set replaces.
   std::string error = make_run_spec(plain, seed, {}, spec, culprit);
   if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;

@@ -70,8 +70,8 @@ void change_times(StoryDrawer& drawer, Fault& fault) {
   if (fault.by_ms() > 1) fault.set_by_ms(drawer.changed(fault.by_ms()));
 }
 
-// Returns the parameters for everything that a scenario file leaves open. These are the defaults,
-// but half of the runs get random limits on how much is sent and written at once.
+// Returns the values for the parameters that a scenario file does not set. Most are the defaults.
+// In half of the runs, the sizes of messages, log entries and disk writes are random instead.
 Params open_params(const StoryDrawer& drawer, const Params& drawn) {
   Params params = calm_params();
   if (drawer.between(Aspect::kBatches, 1, 2) == 1) return params;
@@ -123,9 +123,8 @@ void add_random_faults(const StoryDrawer& drawer, const Params& drawn, Params& p
     faults.set_change_members(0);
     faults.set_new_disk(0);
   }
-  // Random faults happen for `rest_ms`. Limit the average gap between them
-  // to a quarter of `rest_ms`. No gap is longer than twice the average, so at least one fault
-  // happens.
+  // Random faults happen during a period of `rest_ms`. Limit the average gap between them to a
+  // quarter of this period. No gap is longer than twice the average, so at least one fault happens.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));

@@ -656,10 +656,11 @@ class Shrinker {
     return best_.operations.size() > kShortOperationsMax || best_.plan.size() > kShortFaultsMax;
   }
 
-  // Tries short runs that resemble the end of the failing run, until one fails in the same way (see
-  // sim/replay/shrink_restage.h). Gives up after about `event_count` simulated events.
+  // Searches for a short run that fails in the same way as the current long run. Each candidate
+  // imitates the end of the long run (see sim/replay/shrink_restage.h). The search gives up after
+  // about `event_count` simulated events.
   void restage_the_end(int64_t event_count) {
-    // A run that hangs needs no lucky timing, and each try would take very long.
+    // Skip this search if the failure is a hang, because each candidate that hangs takes very long.
     if (is_hang()) return;
     step_ = "restage";
     int64_t last_event = event_count_ + event_count;

@@ -76,8 +76,8 @@ std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_
   std::stable_sort(late.begin(), late.end(),
                    [](const auto& a, const auto& b) { return a.at_us() < b.at_us(); });
   if (late.empty()) return {spec.operations.front()};
-  // Take a random number of operations from the end of the list, and keep `wanted` of them. Each
-  // has the same chance to be kept.
+  // Keep `wanted` operations, for example 12 of the last 50. The size of that window (50) is
+  // random, and all operations in the window have the same chance to be kept.
   int64_t wanted = std::min(std::ssize(late), dice.between(kOperationsMax / 2, kOperationsMax));
   std::vector<ClientOperation> chosen;
   for (int64_t left = dice.between(wanted, std::ssize(late)); left > 0; --left) {

@@ -80,9 +80,10 @@ void SessionOracle::remove_expired() {
   for (const auto& [name, key] : keys_) due_ = std::min(due_, key.forgotten_at);
 }
 
-// Returns true if the nodes should accept the new idempotency key in `command`. An address may
-// have fewer keys than its own limit, and fewer than there are free places in the table. Keys for
-// commands and keys for questions are counted separately.
+// Returns true if the nodes should accept the new idempotency key in `command`. They refuse the key
+// if the client's address has reached its own limit. They also refuse it if the address already has
+// as many keys as the table has free places. Keys that only ask for an outcome are counted apart
+// from the keys of commands.
 bool SessionOracle::has_room_for(const LogCommand& command) const {
   if (keys_.size() >= command.key_count_max) return false;
   if (command.origin == Origin(0)) return true;

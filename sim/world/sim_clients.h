@@ -137,8 +137,8 @@ class SimClients {
     // True if the connection is broken, but the client has not noticed yet. The event in which it
     // will notice is already scheduled.
     bool breaking = false;
-    // True if the client's next try to connect will fail. The client then knows that its requests
-    // have not reached the node.
+    // True if the node will refuse the client's next connection. The client's requests are then not
+    // sent, and the client is told so.
     bool refuses = false;
     uint64_t broken_count = 0;
   };

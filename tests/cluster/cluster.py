@@ -79,8 +79,8 @@ def own_ports():
     raise Failure("sixteen other tests use all ports for nodes")
 
 
-# The ports that free_ports() has returned most recently. They may look free only because their
-# nodes have not started yet.
+# The ports that free_ports() has returned recently. It must not return them again: such a port
+# looks free until its node has started.
 recent_ports = collections.deque(maxlen=100)
 
 

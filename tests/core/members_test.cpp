@@ -422,9 +422,9 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
       media.hard_state.term, {last.index, last.term, last.log_time}, members(3), {.id = NodeId(3)});
   media.hard_state = formed.hard_state;
   media.entries.insert(media.entries.end(), formed.entries.begin(), formed.entries.end());
-  // Node 3 has formed a new group without nodes 1 and 2, and has lost an entry that the old group
-  // committed. The first RaftCluster would report this loss as a violation. So run the new group in
-  // a second RaftCluster, in which nodes 1 and 2 stay down.
+  // Node 3 has formed a new group without nodes 1 and 2. The new group lacks an entry that the old
+  // group committed, and the old group's RaftCluster would report that as a violation. So run the
+  // new group in a RaftCluster of its own, in which nodes 1 and 2 stay down.
   RaftCluster next({.node_count = 5, .voter_count = 3});
   next.crash(1);
   next.crash(2);
