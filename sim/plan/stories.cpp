@@ -15,9 +15,9 @@
 namespace tally::sim {
 namespace {
 
-// With the value 8, one seed in eight produces a "story": a run that follows a scenario file with
+// With the value 4, one seed in four produces a "story": a run that follows a scenario file with
 // small random changes (see stories.h). The other seeds produce fully random runs.
-constexpr uint64_t kSeedsPerStory = 8;
+constexpr uint64_t kSeedsPerStory = 4;
 
 // The random choices that turn a scenario file into a slightly different run, such as which file is
 // used and how its times change. The enumerator is hashed together with the seed, so that each

@@ -2,7 +2,7 @@
 //
 // Each scenario file leads the cluster into a state that random faults almost never reach. For
 // example, the leader changes while a follower is receiving a snapshot. To test such states more
-// often, one in eight seeds runs a scenario file with small random changes, and adds random faults
+// often, one in four seeds runs a scenario file with small random changes, and adds random faults
 // after some time.
 #pragma once
 
@@ -26,7 +26,7 @@ std::span<const std::string_view> story_texts();
 // REQUIRES: make_run_spec() accepts `scenario`.
 Scenario vary(const Scenario& scenario, uint64_t seed);
 
-// For one seed in eight, chooses a scenario from scenarios/, and returns the result of vary() for
+// For one seed in four, chooses a scenario from scenarios/, and returns the result of vary() for
 // it. For the other seeds, returns nullopt.
 std::optional<Scenario> draw_story(uint64_t seed);
 
