@@ -415,12 +415,17 @@ bool FaultRunner::damage(const Fault& fault, Host& host) {
 bool FaultRunner::transfer(const Fault& fault, const Host& to) {
   const Host* leads = leader_of(env_.hosts);
   if (leads == nullptr || leads->state() != Host::State::kUp) return false;
-  const bool chooses = lets_leader_choose(fault) && leads->can_choose_successor();
-  if (leads == &to && !chooses) return false;
+  NodeId successor = to.id();
+  if (lets_leader_choose(fault)) {
+    // If the simulated system cannot choose a successor itself, take the node with the next number.
+    const Host& next = *env_.hosts[(leads->number() + 1) % env_.hosts.size()];
+    successor = leads->can_choose_successor() ? kNoNode : next.id();
+  }
+  if (successor == leads->id()) return false;
   Host& from = *env_.hosts[leads->number()];
   if (env_.narrator.on()) env_.narrator.cause(from, "asked to hand over");
   if (env_.story != nullptr) env_.story->touch(from.number());
-  if (from.request_transfer(chooses ? kNoNode : to.id())) env_.after_step(from);
+  if (from.request_transfer(successor)) env_.after_step(from);
   after_node_end(from, from.take_end());
   return true;
 }

@@ -43,6 +43,7 @@ struct Puppet final : SystemNode {
   std::optional<NodeStatus> status() const override { return told; }
   LogEntry entry(LogIndex) const override { return {told->last_term, content}; }
   const Counters* counters() const override { return shown; }
+  void transfer_leadership(NodeId to) override { successor = to; }
 
   uint64_t id() const { return env.node_id().value(); }
   // Makes this fake node report that `leader` is the leader of `term`, and that its own log has one
@@ -69,6 +70,7 @@ struct Puppet final : SystemNode {
   const Counters* shown = nullptr;
   SystemAnswer::Result result = SystemAnswer::Result::kDone;
   std::set<std::string> received;
+  NodeId successor = kNoNode;
 };
 
 struct Puppets final : System {
@@ -77,6 +79,9 @@ struct Puppets final : System {
     return std::make_unique<Puppet>(env, shared, act);
   }
   bool needs_all_nodes() const override { return true; }
+  bool survives(FaultKind kind) const override {
+    return kind == TRANSFER || System::survives(kind);
+  }
   void adjust(Params& params) const override { params.mutable_network()->set_loss_ppm(7); }
 
   const Puppet::Act act;
@@ -243,6 +248,17 @@ TEST_F(ForeignSystem, TheLeaderMustStayWhenTheFaultsAreOver) {
     node.act_count < 23 ? node.follow(1, 2) : node.follow(2, 3);
   };
   EXPECT_EQ(verdict(act), "the healed nodes replaced their leader");
+}
+
+TEST_F(ForeignSystem, TheSimulatorChoosesASuccessorIfTheScenarioNamesNone) {
+  NodeId successor = kNoNode;
+  const auto act = [&](Puppet& node) {
+    node.follow(3, 2);
+    if (node.id() == 3) successor = node.successor;
+  };
+  EXPECT_EQ(verdict(act, "fault { kind: TRANSFER trigger { at_ms: 500 } target { role: LEADER } }"),
+            "ok");
+  EXPECT_EQ(successor, NodeId(1));
 }
 
 TEST_F(ForeignSystem, AScenarioCanAimAtMessagesByTheirNames) {
