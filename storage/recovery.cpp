@@ -32,10 +32,10 @@ uint64_t used_bytes(std::string_view bytes) {
 
 // Returns the sentence that tells the operator when the damaged log will be repaired. Normally,
 // this node must first reach a quorum of the other nodes. If it has also lost its term and vote, it
-// must reach all of them.
+// must reach all other voters.
 std::string_view outlook(const HardState& hard_state) {
   return hard_state.voted_for == kForgottenVote
-             ? "term and vote are lost, too, so the node is repaired as soon as all other nodes "
+             ? "term and vote are lost, too, so the node is repaired as soon as all other voters "
                "answer. Leave its files as they are"
              : "the node is repaired as soon as a quorum of the other nodes answers. Leave its "
                "files as they are";

@@ -317,7 +317,7 @@ class Raft {
   // (Alagappan et al., FAST'18).
   //
   // If the vote in `hard_state` is kForgottenVote, the node has also forgotten its term and its
-  // vote. In this case, a quorum is not enough: all other nodes must confirm the leader, and the
+  // vote. In this case, a quorum is not enough: all other voters must confirm the leader, and the
   // node must restore the leader's whole log.
   //
   // REQUIRES: config_error(config) is empty.

@@ -143,8 +143,8 @@ std::string Records::plan(const RecordRequest& request, std::vector<Change>& cha
   if (!found.last.empty()) {
     return fmt::format(
         "too many records for one command. It can change at most {}, or fewer if they have many "
-        "labels, and examine about {}. Use a selector with a label that fewer records have",
-        kRecordCountMax, kCostMax / kRecordCost / 1000 * 1000);
+        "labels, and examine at most {}. Use a selector with a label that fewer records have",
+        kRecordCountMax, kCostMax / kRecordCost);
   }
   const bool is_missing = !request.id.empty() && found.records.empty();
   if (is_missing && request.version.value_or(0) != 0) {

@@ -26,10 +26,10 @@ constexpr Duration kTellProgress = std::chrono::seconds(1);
 // At least this often, the node saves in the file named NODE how many batches it and each of its
 // peers have written to their logs. If a log later shows a lower number, it has lost entries.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// When a peer starts or stops, the node waits this long, and then saves the length of every node's
-// log in the file NODE. The wait gives a restarted peer time to report its length.
+// When a peer starts or stops, the node waits this long. Then it saves in the file NODE how often
+// each node has written to its log. The wait gives a restarted peer time to report this number.
 //
-// The saved lengths help to detect a node that starts from an old backup. They are saved at these
+// The saved numbers help to detect a node that starts from an old backup. They are saved at these
 // moments because backups are often made while a node is stopped.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.

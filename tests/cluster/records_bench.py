@@ -26,8 +26,9 @@ from native_client import text
 TOP = pathlib.Path(__file__).resolve().parents[2]
 TABLE = "/v1/tables/hosts/records"
 # Two search conditions that find the same records, because 99 is the highest rack. Tally can use an
-# index for "=", but not for ">".
-WITH_INDEX, WITHOUT_INDEX = "rack=99", "rack>98"
+# index for "=", but not for "notin".
+WITH_INDEX = "rack=99"
+WITHOUT_INDEX = f"rack notin ({','.join(map(str, range(99)))})"
 
 
 def name_of(number):
