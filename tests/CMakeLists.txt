@@ -52,6 +52,7 @@ file(GLOB sources CONFIGURE_DEPENDS core/*.cpp storage/*.cpp net/*.cpp)
 tally_test_program(tally_tests ${sources} fuzz_corpus_test.cpp)
 file(GLOB sources CONFIGURE_DEPENDS sim/*.cpp checker/*.cpp)
 tally_test_program(sim_tests ${sources})
+target_link_libraries(sim_tests PRIVATE tally_simulator)
 
 # Builds two more versions of tallysim, each with a patched sim/world/world.cpp. In the first, event
 # 1500 happens one nanosecond later, and `tallysim diverge` must find this event. The second has

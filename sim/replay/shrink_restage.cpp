@@ -68,9 +68,12 @@ std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice
 // Returns the operations of the short run, which begins at `begin_ms` of the original run. They are
 // a random selection from the original run's last operations.
 std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_ms, Dice& dice) {
+  // Some failures need many operations of the same client, so some attempts use only one client.
+  const bool one_client = dice.one_in(3);
   std::vector<ClientOperation> late;
   for (ClientOperation operation : spec.operations) {
     operation.set_at_us(operation.at_us() - begin_ms * 1000);
+    if (one_client) operation.set_client(0);
     if (operation.at_us() >= 0) late.push_back(std::move(operation));
   }
   std::stable_sort(late.begin(), late.end(),
@@ -117,6 +120,18 @@ void change_params(Params& params, Dice& dice) {
   }
 }
 
+// The list `noise` names single messages of the original run that were lost, delayed or repeated.
+// The short run has other messages, so let its network do the same to randomly chosen ones.
+void make_noise_random(const std::vector<NoiseEvent>& noise, Params::Network& network, Dice& dice) {
+  const int64_t ppm = dice.between(10'000, 100'000);
+  for (const NoiseEvent& event : noise) {
+    if (event.effect() == NoiseEvent::LOSE) network.set_loss_ppm(ppm);
+    if (event.effect() == NoiseEvent::DELAY) network.set_heavy_tail_ppm(ppm);
+    if (event.effect() == NoiseEvent::DUPLICATE) network.set_duplicate_ppm(ppm);
+    if (event.effect() == NoiseEvent::REPLAY) network.set_replay_ppm(ppm);
+  }
+}
+
 }  // namespace
 
 RunSpec restaged(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt) {
@@ -129,6 +144,7 @@ RunSpec restaged(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt) {
   if (!spec.operations.empty()) shorter.operations = draw_operations(spec, begin_ms, dice);
   if (dice.one_in(2)) lower_numbers(shorter.operations, dice);
   change_params(shorter.params, dice);
+  if (dice.one_in(2)) make_noise_random(spec.noise, *shorter.params.mutable_network(), dice);
   shorter.noise.clear();
   shorter.params.set_duration_ms(end_ms - begin_ms + spec.params.raft().election_timeout_ms());
   return shorter;

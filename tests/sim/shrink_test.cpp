@@ -403,6 +403,27 @@ TEST(Shrink, RepeatsARareCoincidenceInAShortRun) {
   EXPECT_EQ(result.spec.operations.size(), 0u);
 }
 
+TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
+  std::string text =
+      "seed: 1 params { duration_ms: 5000 workload { clients: 20 } } "
+      "noise { from: 1 to: 2 ordinal: 7 effect: DELAY } ";
+  for (int i = 1; i <= 100; ++i) {
+    text += fmt::format("operation {{ client: {} at_us: {} counter: 'a' add: 1 }} ", i % 20,
+                        i * 49'000);
+  }
+  // The fake simulator reports a failure for the original run. A shorter run fails only if one
+  // client has eight operations, and the network delays random messages.
+  ShrinkHooks hooks;
+  hooks.run = [](const RunSpec& spec) {
+    const auto is_first = [](const ClientOperation& each) { return each.client() == 0; };
+    const bool is_original = spec.operations.size() == 100 && spec.noise.size() == 1;
+    const bool is_similar = std::ranges::count_if(spec.operations, is_first) >= 8 &&
+                            spec.params.network().heavy_tail_ppm() > 0;
+    return is_original || is_similar ? report("violation", "things fall up") : report("ok", "");
+  };
+  EXPECT_EQ(shrink(spec_of(text), "", hooks).spec.operations.size(), 8u);
+}
+
 TEST(Shrink, TriesAgainToListRandomOperations) {
   // With a list of operations, the fake run fails only with the seed 3. So the first try to replace
   // the random operations with a list does not work.

@@ -1,13 +1,17 @@
 #include "tools/tallysim/child.h"
 
 #include <fmt/format.h>
+#include <malloc.h>
 #include <poll.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <chrono>
+#include <climits>
 #include <csignal>
 #include <cstdio>
 #include <cstring>
@@ -94,21 +98,89 @@ SeedReport report_of_crash(uint64_t seed, std::string clause) {
   return report;
 }
 
-// Reads from the pipe until the child closes it. Returns false if the child has not done so by the
-// time `until`.
-bool read_all(int pipe_fd, WallClock::time_point until, std::string& received) {
+enum class Read { kSomeBytes, kClosed, kTimeIsUp };
+
+// Waits for bytes from the other process, and appends them to `received`. Gives up at `until`.
+Read read_some(int fd, WallClock::time_point until, std::string& received) {
   for (;;) {
     const auto left =
         std::chrono::duration_cast<std::chrono::milliseconds>(until - WallClock::now());
-    pollfd polled{pipe_fd, POLLIN, 0};
-    const int ready = poll(&polled, 1, static_cast<int>(std::max<int64_t>(0, left.count())));
-    if (ready == 0) return false;
+    pollfd polled{fd, POLLIN, 0};
+    const int ready =
+        poll(&polled, 1, static_cast<int>(std::clamp<int64_t>(left.count(), 0, INT_MAX)));
+    if (ready == 0) return Read::kTimeIsUp;
     char buffer[65536];
-    const ssize_t count = ready < 0 ? -1 : read(pipe_fd, buffer, sizeof buffer);
+    const ssize_t count = ready < 0 ? -1 : read(fd, buffer, sizeof buffer);
     if (count < 0 && errno == EINTR) continue;
-    if (count <= 0) return true;
+    if (count <= 0) return Read::kClosed;
     received.append(buffer, static_cast<size_t>(count));
+    return Read::kSomeBytes;
   }
+}
+
+// Returns the bytes of `message`, preceded by their number.
+std::string with_size(const google::protobuf::MessageLite& message) {
+  std::string bytes = message.SerializeAsString();
+  const auto size = static_cast<uint32_t>(bytes.size());
+  return bytes.insert(0, reinterpret_cast<const char*>(&size), sizeof size);
+}
+
+// Removes the first message from `received`, and parses it into `message`. Returns false if the
+// message is not complete yet.
+bool take_message(std::string& received, google::protobuf::MessageLite& message) {
+  uint32_t size = 0;
+  if (received.size() < sizeof size) return false;
+  std::memcpy(&size, received.data(), sizeof size);
+  if (received.size() < sizeof size + size) return false;
+  CHECK(message.ParseFromArray(received.data() + sizeof size, static_cast<int>(size)));
+  received.erase(0, sizeof size + size);
+  return true;
+}
+
+sim::RunRequest request_for(const sim::RunSpec& spec) {
+  sim::RunRequest request;
+  request.set_seed(spec.seed);
+  *request.mutable_params() = spec.params;
+  request.mutable_fault()->Add(spec.plan.begin(), spec.plan.end());
+  request.mutable_healed()->Add(spec.healed.begin(), spec.healed.end());
+  request.mutable_noise()->Add(spec.noise.begin(), spec.noise.end());
+  request.mutable_operation()->Add(spec.operations.begin(), spec.operations.end());
+  request.set_record(spec.record);
+  if (spec.redraw) {
+    request.set_redraw_from_ns(spec.redraw->from.time_since_epoch().count());
+    request.set_redraw_seed(spec.redraw->seed);
+  }
+  return request;
+}
+
+sim::RunSpec spec_for(const sim::RunRequest& request) {
+  sim::RunSpec spec;
+  spec.seed = request.seed();
+  spec.params = request.params();
+  spec.plan.assign(request.fault().begin(), request.fault().end());
+  spec.healed.assign(request.healed().begin(), request.healed().end());
+  spec.noise.assign(request.noise().begin(), request.noise().end());
+  spec.operations.assign(request.operation().begin(), request.operation().end());
+  spec.record = request.record();
+  if (request.has_redraw_seed()) {
+    spec.redraw = {sim::VirtualTime(std::chrono::nanoseconds(request.redraw_from_ns())),
+                   request.redraw_seed()};
+  }
+  return spec;
+}
+
+// The main loop of a ChildRunner's process. Executes the runs that the parent asks for, until the
+// parent closes the socket.
+[[noreturn]] void serve_runs(int socket) {
+  keep_freed_memory();
+  report_failed_checks(socket);
+  std::string received;
+  while (read_some(socket, WallClock::time_point::max(), received) != Read::kClosed) {
+    sim::RunRequest request;
+    if (!take_message(received, request)) continue;
+    write_report(socket, run_reported(sim::Scenario(), spec_for(request)));
+  }
+  _exit(kExitOk);
 }
 
 }  // namespace
@@ -121,6 +193,11 @@ uint64_t cpu_ns(int who) {
            static_cast<uint64_t>(time.tv_usec) * 1000;
   };
   return ns(usage.ru_utime) + ns(usage.ru_stime);
+}
+
+void keep_freed_memory() {
+  mallopt(M_TRIM_THRESHOLD, 256 << 20);
+  mallopt(M_MMAP_THRESHOLD, 16 << 20);
 }
 
 void report_failed_checks(int pipe_fd) {
@@ -153,20 +230,11 @@ void write_to_parent(int pipe_fd, std::string_view bytes) {
 }
 
 void write_report(int pipe_fd, const SeedReport& report) {
-  std::string bytes = report.SerializeAsString();
-  const auto size = static_cast<uint32_t>(bytes.size());
-  bytes.insert(0, reinterpret_cast<const char*>(&size), sizeof size);
-  write_to_parent(pipe_fd, bytes);
+  write_to_parent(pipe_fd, with_size(report));
 }
 
 bool take_report(std::string& received, SeedReport& report) {
-  uint32_t size = 0;
-  if (received.size() < sizeof size) return false;
-  std::memcpy(&size, received.data(), sizeof size);
-  if (received.size() < sizeof size + size) return false;
-  CHECK(report.ParseFromArray(received.data() + sizeof size, static_cast<int>(size)));
-  received.erase(0, sizeof size + size);
-  return true;
+  return take_message(received, report);
 }
 
 SeedReport report_of_dead_child(uint64_t seed, int status) {
@@ -192,7 +260,9 @@ ChildOutput output_of_child(const std::function<void(int pipe_fd)>& work, uint64
   close(ends[1]);
   ChildOutput output;
   const auto until = WallClock::now() + std::chrono::nanoseconds(wall_ns_max);
-  output.in_time = read_all(ends[0], until, output.bytes);
+  Read read = Read::kSomeBytes;
+  while (read == Read::kSomeBytes) read = read_some(ends[0], until, output.bytes);
+  output.in_time = read == Read::kClosed;
   if (!output.in_time) kill(pid, SIGKILL);
   while (waitpid(pid, &output.status, 0) < 0 && errno == EINTR) {
   }
@@ -200,16 +270,53 @@ ChildOutput output_of_child(const std::function<void(int pipe_fd)>& work, uint64
   return output;
 }
 
-SeedReport run_in_child(const sim::RunSpec& spec, uint64_t wall_ns_max) {
-  const auto work = [&](int pipe_fd) {
-    report_failed_checks(pipe_fd);
-    write_report(pipe_fd, run_reported(sim::Scenario(), spec));
-  };
-  ChildOutput output = output_of_child(work, wall_ns_max);
+void ChildRunner::start() {
+  int ends[2];
+  CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0, "no socket: {}", std::strerror(errno));
+  std::fflush(nullptr);
+  pid_ = fork();
+  CHECK(pid_ >= 0, "no process: {}", std::strerror(errno));
+  if (pid_ == 0) {
+    close(ends[0]);
+    serve_runs(ends[1]);
+  }
+  close(ends[1]);
+  socket_ = ends[0];
+}
+
+int ChildRunner::stop() {
+  int status = 0;
+  if (pid_ < 0) return status;
+  kill(pid_, SIGKILL);
+  while (waitpid(pid_, &status, 0) < 0 && errno == EINTR) {
+  }
+  close(socket_);
+  pid_ = -1;
+  return status;
+}
+
+SeedReport ChildRunner::run(const sim::RunSpec& spec) {
+  if (pid_ < 0) start();
+  const std::string request = with_size(request_for(spec));
+  for (std::string_view rest = request; !rest.empty();) {
+    const ssize_t count = send(socket_, rest.data(), rest.size(), MSG_NOSIGNAL);
+    if (count < 0 && errno == EINTR) continue;
+    if (count < 0) return report_of_dead_child(spec.seed, stop());
+    rest.remove_prefix(static_cast<size_t>(count));
+  }
+  const auto until = WallClock::now() + std::chrono::nanoseconds(wall_ns_max_);
+  std::string received;
   SeedReport report;
-  if (take_report(output.bytes, report)) return report;
-  if (!output.in_time) return report_of_crash(spec.seed, "no verdict in time");
-  return report_of_dead_child(spec.seed, output.status);
+  while (!take_report(received, report)) {
+    const Read read = read_some(socket_, until, received);
+    if (read == Read::kSomeBytes) continue;
+    const int status = stop();
+    return read == Read::kClosed ? report_of_dead_child(spec.seed, status)
+                                 : report_of_crash(spec.seed, "no verdict in time");
+  }
+  // A failed run may have ended the child process, or damaged its memory.
+  if (report.verdict() == "violation") stop();
+  return report;
 }
 
 }  // namespace tally::tools

@@ -3,6 +3,8 @@
 // failure.
 #pragma once
 
+#include <sys/types.h>
+
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -18,6 +20,9 @@ uint64_t cpu_ns(int who);
 
 // ---- Functions that are called in the child process
 
+// Lets this process keep the memory of one run for the next run. Getting it from the kernel again
+// would be slow.
+void keep_freed_memory();
 // Installs a handler for failed CHECKs in this process. The handler writes a report of the failure
 // to the pipe and ends the process with kExitViolation.
 void report_failed_checks(int pipe_fd);
@@ -49,9 +54,29 @@ struct ChildOutput {
 // real time.
 ChildOutput output_of_child(const std::function<void(int pipe_fd)>& work, uint64_t wall_ns_max);
 
-// Executes the run `spec` in a child process, and returns its report. Unlike run_reported(), does
-// not compare the result with the one that a scenario file expects. If the run takes more than
-// `wall_ns_max` nanoseconds of real time, kills the child process, and reports the run as a crash.
-sim::SeedReport run_in_child(const sim::RunSpec& spec, uint64_t wall_ns_max);
+// Executes one run after the other in a child process. The process is reused until a run fails,
+// because starting a process takes longer than a short run.
+class ChildRunner {
+ public:
+  // A run that takes more than `wall_ns_max` nanoseconds of real time is reported as a crash.
+  explicit ChildRunner(uint64_t wall_ns_max) : wall_ns_max_(wall_ns_max) {}
+  ChildRunner(const ChildRunner&) = delete;
+  ChildRunner& operator=(const ChildRunner&) = delete;
+  ~ChildRunner() { stop(); }
+
+  // Executes the run `spec`, and returns its report. Unlike run_reported(), this function does not
+  // compare the result with the one that a scenario file expects. It also writes no trace.
+  sim::SeedReport run(const sim::RunSpec& spec);
+  // Ends the child process, if there is one, and returns its exit status from waitpid(). Only then
+  // does cpu_ns(RUSAGE_CHILDREN) include the time of this process.
+  int stop();
+
+ private:
+  void start();
+
+  const uint64_t wall_ns_max_;
+  pid_t pid_ = -1;   // -1 while there is no child process
+  int socket_ = -1;  // carries requests to the child, and reports back
+};
 
 }  // namespace tally::tools

@@ -221,7 +221,8 @@ class Debugger {
     }
     sim::RunSpec spec = runs_[number].spec;
     spec.explain = false;
-    const std::string failure = sim::fingerprint(run_in_child(spec, kRunWallNsMax));
+    ChildRunner runner(kRunWallNsMax);
+    const std::string failure = sim::fingerprint(runner.run(spec));
     const auto end = WallClock::now() + kOddsTime;
     uint64_t count = 0;
     uint64_t failed_count = 0;
@@ -230,7 +231,7 @@ class Debugger {
       // From `at_us` on, the run continues with a new seed. Adding `count`, which is at least 1,
       // makes sure that this is never the original seed.
       spec.redraw = {sim::VirtualTime(std::chrono::microseconds(at_us)), spec.seed + first + count};
-      const sim::SeedReport report = run_in_child(spec, kRunWallNsMax);
+      const sim::SeedReport report = runner.run(spec);
       if (report.verdict() == "violation" && sim::fingerprint(report) == failure) ++failed_count;
     } while (WallClock::now() < end);
     return json(200, fmt::format(R"({{"runs":{},"failed":{}}})", count, failed_count));
@@ -239,7 +240,7 @@ class Debugger {
   WebAnswer capsule(size_t number) const {
     sim::RunSpec spec = runs_[number].spec;
     spec.explain = false;
-    const sim::SeedReport report = run_in_child(spec, kRunWallNsMax);
+    const sim::SeedReport report = ChildRunner(kRunWallNsMax).run(spec);
     if (report.verdict() == "ok") {
       return text(404,
                   "This run does not fail, and a capsule describes a failing run. You can save "

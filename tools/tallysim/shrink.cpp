@@ -135,13 +135,15 @@ int shrink_command(const ShrinkOptions& options) {
   Progress progress;
   const auto until = WallClock::now() + std::chrono::nanoseconds(options.wall_ns_max);
   sim::ShrinkHooks hooks;
-  hooks.run = [](const RunSpec& candidate) { return run_in_child(candidate, kRunWallNsMax); };
+  ChildRunner runner(kRunWallNsMax);
+  hooks.run = [&](const RunSpec& candidate) { return runner.run(candidate); };
   hooks.out_of_time = [&] { return options.wall_ns_max > 0 && WallClock::now() >= until; };
   hooks.progress = [&](std::string_view step, const RunSpec& best, uint64_t run_count) {
     progress.show(step, best, run_count);
   };
   const std::string expected = loaded.capsule ? fingerprint(*loaded.capsule) : std::string();
   const ShrinkResult result = shrink(spec, expected, hooks);
+  runner.stop();
   progress.clear();
   if (!result.error.empty()) {
     fmt::print(stderr, "{}: {}\n", program_name(), result.error);

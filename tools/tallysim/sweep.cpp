@@ -1,7 +1,6 @@
 #include "tools/tallysim/sweep.h"
 
 #include <fmt/format.h>
-#include <malloc.h>
 #include <poll.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -59,9 +58,7 @@ void on_interrupt(int) { interrupted = 1; }
 [[noreturn]] void work(const SweepOptions& options, Shared& shared, unsigned worker, int pipe_fd) {
   std::signal(SIGINT, SIG_IGN);  // ignore Ctrl-C; the parent process stops the workers
   report_failed_checks(pipe_fd);
-  // Keep the memory of one run for the next run. Getting it from the kernel again would be slow.
-  mallopt(M_TRIM_THRESHOLD, 256 << 20);
-  mallopt(M_MMAP_THRESHOLD, 16 << 20);
+  keep_freed_memory();
   for (;;) {
     const uint64_t seed = shared.next_seed.fetch_add(1);
     if (seed > options.last_seed) _exit(kExitOk);
