@@ -149,20 +149,20 @@ tally_layer(storage tally_core)
 tally_layer(sim tally_storage tally_core)
 target_link_libraries(tally_sim PRIVATE simdjson::simdjson)
 # Some random runs begin like one of the scenarios, so all scenarios are a part of the simulator.
-file(GLOB stories CONFIGURE_DEPENDS scenarios/*.txtpb)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${stories})
-set(story_texts "")
-foreach(story ${stories})
-  file(READ ${story} text)
-  string(APPEND story_texts "R\"story(${text})story\",\n")
+file(GLOB scenario_files CONFIGURE_DEPENDS scenarios/*.txtpb)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${scenario_files})
+set(scenario_texts "")
+foreach(scenario_file ${scenario_files})
+  file(READ ${scenario_file} text)
+  string(APPEND scenario_texts "R\"scenario(${text})scenario\",\n")
 endforeach()
-file(CONFIGURE OUTPUT ${GENERATED_DIR}/sim/plan/story_texts.cpp @ONLY CONTENT
-  "#include \"sim/plan/stories.h\"\n\n\
+file(CONFIGURE OUTPUT ${GENERATED_DIR}/sim/plan/scenario_texts.cpp @ONLY CONTENT
+  "#include \"sim/plan/variations.h\"\n\n\
 namespace tally::sim {\n\n\
-std::span<const std::string_view> story_texts() {\n\
-static constexpr std::string_view kTexts[] = {\n${story_texts}};\n\
+std::span<const std::string_view> scenario_texts() {\n\
+static constexpr std::string_view kTexts[] = {\n${scenario_texts}};\n\
 return kTexts;\n}\n\n}  // namespace tally::sim\n")
-target_sources(tally_sim PRIVATE ${GENERATED_DIR}/sim/plan/story_texts.cpp)
+target_sources(tally_sim PRIVATE ${GENERATED_DIR}/sim/plan/scenario_texts.cpp)
 # The styles and scripts of the web pages that tallysim writes are a part of the simulator, too.
 file(GLOB page_files CONFIGURE_DEPENDS sim/page/*.css sim/page/*.js sim/page/*.html)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${page_files})

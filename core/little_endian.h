@@ -1,7 +1,7 @@
 // Converts integers to little-endian bytes, and back. Everything that Tally stores, sends or hashes
 // goes through these functions.
 //
-// The bytes must not depend on the byte order of the machine, or on gaps between the members of a
+// The bytes must not depend on the byte order of the computer, or on gaps between the members of a
 // struct. So integers are converted one at a time, and structs are never copied as a whole.
 #pragma once
 

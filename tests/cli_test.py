@@ -208,7 +208,7 @@ class CliTest(unittest.TestCase):
         self.assertIn("raft.heartbeat_ms", json.loads(ran.out.splitlines()[0])["reason"])
 
     def test_scenarios(self):
-        self.expect_usage(Ran("run", "--scenario", "no-such-story"), "no-such-story", "list")
+        self.expect_usage(Ran("run", "--scenario", "no-such-scenario"), "no-such-scenario", "list")
         # A shell script may pass an empty scenario name by mistake, because one of its variables is
         # not set. The program must then report an error, and must not fall back to a default
         # scenario.
@@ -400,7 +400,7 @@ class CliTest(unittest.TestCase):
         self.assertEqual(len(text), len(listed) + len(set(groups)))
 
     def test_a_path_is_printed_as_the_shell_takes_it(self):
-        path = self.write("it's a story.txtpb", "swarm: true\n")
+        path = self.write("it's a scenario.txtpb", "swarm: true\n")
         replay = Ran("run", "--scenario", path, "--seed", "1", "--json", *SMALL).json()["replay"]
         self.assertEqual(shlex.split(replay),
                          ["tallysim", "run", "--seed", "1", "--scenario", path, *SMALL])
@@ -806,8 +806,8 @@ class CliTest(unittest.TestCase):
     # ---- shrink
 
     def test_shrink_writes_a_scenario_that_expects_the_failure(self):
-        story = str(self.directory / "short-story.txtpb")
-        ran = Ran("shrink", "--seed", "22", *HANGS, "--for", "10s", "--json", "--out", story)
+        scenario = str(self.directory / "short-scenario.txtpb")
+        ran = Ran("shrink", "--seed", "22", *HANGS, "--for", "10s", "--json", "--out", scenario)
         self.assertEqual((ran.code, ran.err), (OK, ""))
         value = ran.json()
         self.expect_fields({name: value[name] for name in value if name != "minimal"},
@@ -815,19 +815,19 @@ class CliTest(unittest.TestCase):
         self.assertEqual(value["fingerprint"], "hang: the event budget is spent")
         self.assertLess(value["after"]["faults"], value["before"]["faults"])
         self.assertLessEqual(value["after"]["ops"], value["before"]["ops"])
-        text = pathlib.Path(story).read_text()
-        self.assertIn('name: "short-story"', text)
+        text = pathlib.Path(scenario).read_text()
+        self.assertIn('name: "short-scenario"', text)
         self.assertIn('expect { violation: "hang" clause: "the event budget is spent" }', text)
-        ran = Ran("run", "--scenario", story, "--json")
+        ran = Ran("run", "--scenario", scenario, "--json")
         self.assertEqual((ran.code, ran.json()["verdict"]), (OK, "ok"))
 
     def test_shrink_takes_a_capsule(self):
         path = self.write("a.capsule", self.capsule())
-        story = str(self.directory / "b.txtpb")
-        ran = Ran("shrink", path, "--for", "2s", "--out", story)
+        scenario = str(self.directory / "b.txtpb")
+        ran = Ran("shrink", path, "--for", "2s", "--out", scenario)
         self.assertEqual((ran.code, ran.err), (OK, ""))
-        self.assertIn(f"replay: tallysim run --scenario {story}", ran.out)
-        ran = Ran("explain", story)
+        self.assertIn(f"replay: tallysim run --scenario {scenario}", ran.out)
+        ran = Ran("explain", scenario)
         self.assertEqual(ran.code, VIOLATION)
         self.assertNotIn("shorter story", ran.out)
 
@@ -845,19 +845,19 @@ class CliTest(unittest.TestCase):
         self.expect_usage(Ran("explain"), "one of")
 
     def test_shrink_refuses_what_it_cannot_shrink(self):
-        story = str(self.directory / "c.txtpb")
-        self.expect_usage(Ran("shrink", "--out", story), "one of")
-        self.expect_usage(Ran("shrink", "x", "--seed", "1", "--out", story), "one of")
+        scenario = str(self.directory / "c.txtpb")
+        self.expect_usage(Ran("shrink", "--out", scenario), "one of")
+        self.expect_usage(Ran("shrink", "x", "--seed", "1", "--out", scenario), "one of")
         self.expect_usage(Ran("shrink", "--seed", "1"), "--out")
-        self.expect_usage(Ran("shrink", "no-such-file", "--out", story), "no-such-file")
+        self.expect_usage(Ran("shrink", "no-such-file", "--out", scenario), "no-such-file")
         unwritable = Ran("shrink", "--seed", "1", *SMALL, "--out", "/proc/none/such")
         self.assertEqual(unwritable.code, ENVIRONMENT, "told before anything is run")
         self.assertIn("/proc/none/such", unwritable.err)
-        ran = Ran("shrink", "--seed", "1", *SMALL, "--out", story)
+        ran = Ran("shrink", "--seed", "1", *SMALL, "--out", scenario)
         self.assertEqual((ran.code, ran.out), (UNDECIDED, ""))
         self.assertIn("ends ok", ran.err)
         text = self.capsule().replace('clause: "the event', 'clause: "another')
-        ran = Ran("shrink", self.write("d.capsule", text), "--out", story)
+        ran = Ran("shrink", self.write("d.capsule", text), "--out", scenario)
         self.assertEqual(ran.code, UNDECIDED)
         self.assertIn("not by hang: another", ran.err)
 

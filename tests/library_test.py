@@ -117,22 +117,22 @@ class LibraryTest(unittest.TestCase):
             found = next(failure for failure in map(json.loads, lines.splitlines())
                          if failure.get("violation"))
             self.assertTrue(found["replay"].startswith("locksim run --seed "), found["replay"])
-            story = self.home / f"{name}.txtpb"
-            run(locksim, "shrink", "--seed", found["seed"], "--out", story)
-            return (found["violation"], story.read_text(encoding="utf-8"),
-                    run(locksim, "explain", story, code=1))
+            scenario = self.home / f"{name}.txtpb"
+            run(locksim, "shrink", "--seed", found["seed"], "--out", scenario)
+            return (found["violation"], scenario.read_text(encoding="utf-8"),
+                    run(locksim, "explain", scenario, code=1))
         finally:
             run("patch", "-R", "-p1", "-i", patch, cwd=self.example)
 
     def test_a_mistake_that_shows_only_under_faults(self):
-        violation, story, explanation = self.find_mistake("lease-missing-in-snapshot")
-        self.assertIn("fault {", story)
+        violation, scenario, explanation = self.find_mistake("lease-missing-in-snapshot")
+        self.assertIn("fault {", scenario)
         self.assertIn(violation["oracle"], explanation)
 
     def test_a_mistake_in_apply(self):
-        violation, story, explanation = self.find_mistake("anybody-can-free")
+        violation, scenario, explanation = self.find_mistake("anybody-can-free")
         self.assertEqual(violation["oracle"], "witness")
-        self.assertNotIn("fault {", story)
+        self.assertNotIn("fault {", scenario)
         self.assertIn("free ", explanation)
 
     def test_a_real_node(self):
@@ -230,9 +230,9 @@ class LibraryTest(unittest.TestCase):
                 self.assertEqual(json.loads(lines[-1])["violations"], 4)
                 self.assertIn(named, json.loads(lines[0])["violation"]["fingerprint"])
                 if crash in ("exit", "recurse"):
-                    story = project / "story.txtpb"
-                    run(*program, "shrink", "--seed", "1", "--for", "2s", "--out", story)
-                    self.assertIn(named, run(*program, "explain", story, code=1))
+                    scenario = project / "story.txtpb"
+                    run(*program, "shrink", "--seed", "1", "--for", "2s", "--out", scenario)
+                    self.assertIn(named, run(*program, "explain", scenario, code=1))
 
     def test_another_system_in_the_simulator(self):
         project = self.home / "single"
@@ -247,10 +247,10 @@ class LibraryTest(unittest.TestCase):
             code=1)
         capsule = min((project / "failures").glob("*.capsule"))
         run(*hasty, "replay", capsule, code=1)
-        story = project / "story.txtpb"
-        run(*hasty, "shrink", capsule, "--out", story)
-        self.assertLessEqual(story.read_text(encoding="utf-8").count("operation {"), 5)
-        self.assertIn("linearizability", run(*hasty, "explain", story, code=1))
+        scenario = project / "story.txtpb"
+        run(*hasty, "shrink", capsule, "--out", scenario)
+        self.assertLessEqual(scenario.read_text(encoding="utf-8").count("operation {"), 5)
+        self.assertIn("linearizability", run(*hasty, "explain", scenario, code=1))
 
     def test_the_core_needs_few_packages(self):
         project = self.home / "core"

@@ -71,9 +71,9 @@ BANNED = [
 
 FLOATING = re.compile(r"\b(float|double)\b")
 NOT_STEERING = "// not steering"
-# Finds absolute paths, such as home directories. They exist only on one person's machine, so the
+# Finds absolute paths, such as home directories. They exist only on one person's computer, so the
 # source tree must not contain them.
-MACHINE_PATH = re.compile(r"(?<![\w.}])/(home|root|Users|mnt|media|work|workspace|srv)/\w")
+COMPUTER_PATH = re.compile(r"(?<![\w.}])/(home|root|Users|mnt|media|work|workspace|srv)/\w")
 UNFINISHED = re.compile(r"\b(TO" r"DO|FIX" r"ME|XX" r"X|HA" r"CK)\b(?!\(#\d+\))")
 
 
@@ -261,9 +261,9 @@ class Checker:
                 if UNFINISHED.search(line):
                     self.report(name, number, "unfinished",
                                 "finish it, or name an issue: TO" "DO(#12)", lines)
-                if MACHINE_PATH.search(line):
-                    self.report(name, number, "machine-path",
-                                "this path exists on one machine: make it relative", lines)
+                if COMPUTER_PATH.search(line):
+                    self.report(name, number, "computer-path",
+                                "this path exists on one computer: make it relative", lines)
                 if path.suffix == ".proto" and re.search(r"^\s*map\s*<", line):
                     self.report(name, number, "proto-map",
                                 "map fields have no order on the wire: repeat a message", lines)
@@ -339,7 +339,7 @@ BAD = [
     ("core/a.cpp", "// " + "x" * 98, ["line-length"]),
     ("tools/dev/a.py", "# TO" "DO later", ["unfinished"]),
     ("README.md", "FIX" "ME: write this", ["unfinished"]),
-    ("README.md", "cd /ho" "me/someone/tally", ["machine-path"]),
+    ("README.md", "cd /ho" "me/someone/tally", ["computer-path"]),
     ("core/a.proto", "  map<string, int64> values = 1;", ["proto-map"]),
     # An `allow` comment suppresses an error only if it gives a reason and names the rule that is
     # broken. The first example has no reason, and the second names the wrong rule.

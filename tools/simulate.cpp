@@ -69,7 +69,9 @@ CLI::Option* add_seed(CLI::App& command, uint64_t& seed, const std::string& help
 }
 // Adds the option --scenario, which several subcommands have.
 CLI::Option* add_scenario(CLI::App& command, std::string& scenario, const std::string& help) {
-  const std::string like = ". With like:NAME, each seed varies it and adds random faults";
+  const std::string like =
+      ". With like:NAME, each seed varies it and adds random faults. With like:all, each seed "
+      "varies one of Tally's scenarios";
   return command.add_option("--scenario", scenario, help + like)
       ->type_name("NAME|FILE")
       ->check(is_named);

@@ -478,9 +478,8 @@ std::string redis_listen_error(const ServerOptions& options) {
   const bool is_any = address.starts_with("0.0.0.0:") || address.starts_with("[::]:");
   if (!is_any || !options.redis_advertise.empty()) return address_error(address);
   return fmt::format(
-      "clients on other machines cannot connect to '{}'. Say with --redis-advertise HOST:PORT "
-      "where "
-      "they reach this node",
+      "clients on other computers cannot connect to '{}'. Say with --redis-advertise HOST:PORT "
+      "where they reach this node",
       options.redis_listen);
 }
 

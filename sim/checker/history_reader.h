@@ -1,7 +1,7 @@
 // Parses a history file. A history is a recording of what clients requested, and which answers they
 // got (core/client/history.h). Each line describes one operation in JSON.
 //
-// The checker trusts everything that a history says. So this reader never guesses or repairs
+// The checker trusts everything that a history says. So this reader never guesses or corrects
 // anything, and refuses a file that no client could have written. For example, a field that is
 // missing, unknown or given twice is an error.
 //

@@ -290,7 +290,7 @@ function paramForm() {
     const field = path.pop();
     const message = path.reduce((outer, part) => outer[part], scenario.params);
     message[field] = isSwitch ? text === "true" : text;
-    // The scenario lists the nodes that are repaired at the end of the run. This list does not fit
+    // The scenario lists the nodes that are healed at the end of the run. This list does not fit
     // another number of nodes. So delete it, and the server chooses these nodes again.
     if (field === "nodes") delete scenario.healed;
     repeat(scenario);

@@ -360,15 +360,14 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   const auto bits = [&](int64_t key) {
     return draw(seed, static_cast<uint64_t>(Stream::kPhase), static_cast<uint64_t>(key));
   };
-  // Choose the nodes that the simulator will repair and reconnect at the end of the run: put all
-  // nodes in a random order, and take the first `count`.
+  // Choose the nodes that the simulator will heal at the end of the run: put all nodes in a random
+  // order, and take the first `count`.
   std::vector<std::pair<uint64_t, int64_t>> drawn;
   for (int64_t node = 1; node <= params.nodes(); ++node) drawn.emplace_back(bits(node - 1), node);
   std::sort(drawn.begin(), drawn.end());
-  // In half of the runs, the simulator repairs all nodes at the end. In the other half, it repairs
-  // just enough for a majority, such as 3 of 5. If spare nodes may join the group during the run,
-  // it always repairs all nodes, because it cannot know in advance which will be members at the
-  // end.
+  // In half of the runs, the simulator heals all nodes at the end. In the other half, it heals just
+  // enough for a majority, such as 3 of 5. If spare nodes may join the group during the run, it
+  // always heals all nodes, because it cannot know in advance which will be members at the end.
   const bool all = bits(kAllHealedKey) % 2 == 0 || params.spares() > 0;
   const size_t count = all ? drawn.size() : drawn.size() / 2 + 1;
   std::vector<int64_t> healed;

@@ -51,8 +51,8 @@ std::vector<Fault> without_repeats(const Fault& fault);
 // choice depends on the seed and the fault's id. A target that already has a `pick` keeps it.
 void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
-// Chooses at random which nodes the simulator repairs and reconnects at the end of a run, to test
-// whether they recover. Returns their ids in ascending order.
+// Chooses at random which nodes the simulator heals at the end of a run, to test whether they
+// recover. Returns their ids in ascending order.
 //
 // In half of the runs it chooses all nodes, and in the other half just enough for a quorum. If the
 // members can change during the run, it always chooses all nodes, because nobody knows in advance
@@ -84,7 +84,7 @@ bool takes_down(const Fault& fault);
 bool lets_leader_choose(const Fault& transfer);
 // Returns true if the fault lasts for a set duration and then ends. Returns false in two cases:
 // - The fault is over at once, as damage to a disk is.
-// - No duration is given, so the fault lasts until the simulator repairs the nodes at the end of
+// - No duration is given, so the fault lasts until the simulator heals the nodes at the end of
 //   the run.
 bool has_end(const Fault& fault);
 

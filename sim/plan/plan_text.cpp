@@ -17,7 +17,7 @@ std::string target_text(const Target& target) {
     case RANDOM_FOLLOWER: return "a random follower";
     case LEADER_MAJORITY: return "the leader with a quorum";
     case LEADER_MINORITY: return "the leader with less than a quorum";
-    case SUBJECT: return "that node";
+    case SUBJECT: return "the node that triggers the fault";
   }
   return "?";
 }
@@ -136,7 +136,7 @@ std::string deed_text(const Fault& fault) {
     case DISK_STALL: return "hang the disk of " + target;
     case SYNC_FAILS: return fmt::format("let the next sync of {} fail", target);
     case DISK_FULL:
-      return fmt::format("fill the disk of {} but for {} bytes", target, fault.room_bytes());
+      return fmt::format("leave only {} bytes free on the disk of {}", fault.room_bytes(), target);
     case BIT_ROT: return fmt::format("flip a bit on the disk of {}", target);
     case MISDIRECTED_WRITE: return fmt::format("put a write of {} in the wrong place", target);
     case READ_ERROR: return fmt::format("make a sector of {} unreadable", target);

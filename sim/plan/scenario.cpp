@@ -10,7 +10,7 @@
 #include "sim/foreign/fit_plan.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/stories.h"
+#include "sim/plan/variations.h"
 #include "sim/workload/workload.h"
 
 namespace tally::sim {
@@ -364,15 +364,19 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
 std::string make_run_spec(const Scenario& scenario, uint64_t seed,
                           const std::vector<std::string>& assignments, RunSpec& spec,
                           ScenarioPart* culprit) {
-  if (scenario.varied()) return make_varied_spec(scenario, seed, assignments, spec, culprit);
-  // The user has given a seed, but no scenario. Most seeds give a fully random run, but some give a
-  // variation of a file in scenarios/ (see sim/plan/stories.h). Use the variation only if it is
-  // compatible with the --set options, and if the simulated system is a single Tally group.
-  if (scenario.SerializeAsString() == swarm_scenario().SerializeAsString()) {
-    const std::optional<Scenario> story = draw_story(seed);
-    if (story && make_run_spec(*story, seed, assignments, spec).empty() &&
+  const std::string bytes = scenario.SerializeAsString();
+  const bool varies_all = bytes == all_variations().SerializeAsString();
+  if (scenario.varied() && !varies_all) {
+    return make_varied_spec(scenario, seed, assignments, spec, culprit);
+  }
+  // If the user has named no scenario, some seeds give a variation of a file in scenarios/ (see
+  // sim/plan/variations.h). With like:all, every seed does. The run is fully random instead if the
+  // variation conflicts with the --set options, or if the system is not a single Tally group.
+  if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
+    const Scenario variation = draw_variation(seed);
+    if (make_run_spec(variation, seed, assignments, spec).empty() &&
         make_system(spec.params) == nullptr) {
-      spec.begins_like = story->name();
+      spec.begins_like = variation.name();
       return {};
     }
   }
@@ -483,6 +487,12 @@ std::string place_of(const ScenarioPart& part, const TextPlaces& places) {
 Scenario swarm_scenario() {
   Scenario scenario;
   scenario.set_swarm(true);
+  return scenario;
+}
+
+Scenario all_variations() {
+  Scenario scenario = swarm_scenario();
+  scenario.set_varied(true);
   return scenario;
 }
 

@@ -54,8 +54,11 @@ std::string place_of(const ScenarioPart& part, const TextPlaces& places);
 
 // Returns the scenario for a run that is started with only a seed: all parameters and faults are
 // chosen at random. For some seeds, make_run_spec() replaces it with a random variation of a file
-// in scenarios/ (see sim/plan/stories.h).
+// in scenarios/ (see sim/plan/variations.h).
 Scenario swarm_scenario();
+// Returns the scenario for `--scenario like:all`. With it, each seed chooses one of the files in
+// scenarios/, and runs a variation of this file.
+Scenario all_variations();
 
 // Compares the result of a run with what the scenario expects, and changes the verdict accordingly:
 // - If the scenario expects a violation and this violation has happened, the verdict is ok, and

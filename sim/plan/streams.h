@@ -44,16 +44,16 @@ enum class Stream : uint64_t {
   // The random number that a node gets each time that it starts. The node builds ids from it, for
   // example for forwarded requests, so that it does not reuse an id from before the restart.
   kIncarnation = 10,
-  // The random numbers that choose which nodes the simulator repairs and reconnects at the end of
-  // the run. Some runs repair only a quorum, to test that this is enough. Each node gets one number
-  // (see draw_healed()).
+  // The random numbers that choose which nodes the simulator heals at the end of the run. Some runs
+  // heal only a quorum, to test that this is enough. Each node gets one number (see draw_healed()).
   kPhase = 11,
   // The random numbers that decide whether a client notices immediately that a node has crashed.
   // Each client gets its own number for each crash of each node.
   kCrash = 12,
   // The random numbers that decide whether the run is based on a scenario file, and if so, how it
-  // differs from that file (see sim/plan/stories.h). Each decision uses a separate random number.
-  kStory = 13,
+  // differs from that file (see sim/plan/variations.h). Each decision uses a separate random
+  // number.
+  kVariation = 13,
   // The random numbers that choose the priorities of the nodes. A leader hands leadership over to a
   // node with a higher priority. Each node gets a new number whenever the priorities change.
   kPriority = 14,

@@ -155,7 +155,7 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
 
 std::string capsule_text(const Capsule& capsule) {
   return "# A failing run. `tallysim replay FILE` runs it again, `tallysim shrink FILE --out "
-         "STORY`\n"
+         "SCENARIO`\n"
          "# makes it short, `tallysim explain FILE` tells what led to it.\n" +
          print_text(capsule);
 }

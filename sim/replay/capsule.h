@@ -1,6 +1,6 @@
 // Writes and reads capsules. A capsule is a text file that describes one failing run. It contains
 // everything that is needed to repeat the run: its parameters, its faults, and the nodes that the
-// simulator repairs and reconnects at the end.
+// simulator heals at the end.
 //
 // A capsule also records how the run failed, and hashes of its events. judge_replay() compares a
 // repeated run with this record, to find out whether the same events and the same failure still

@@ -194,8 +194,8 @@ class Shrinker {
     SeedReport report = hooks_.run(limited);
     event_count_ += report.events();
     // Drop the large fields of the report, which are no longer needed. This process keeps all
-    // reports and is forked for every run, and a fork takes longer the more memory the process
-    // uses.
+    // reports and is forked after every failing run. A fork takes longer the more memory the
+    // process uses.
     report.clear_record();
     report.clear_notes();
     report.clear_checkpoint();
@@ -894,7 +894,7 @@ class Shrinker {
   }
 
   // Tries two simplifications of the failing run:
-  // - Let the seed decide which nodes the simulator repairs at the end of the run to check that
+  // - Let the seed decide which nodes the simulator heals at the end of the run to check that
   //   they recover. The file that describes the run then need not list these nodes.
   // - Make the run end earlier.
   void shorter() {

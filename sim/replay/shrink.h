@@ -78,8 +78,8 @@ ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const Shri
 // Returns the shrunken run as the text of a scenario file, ready to be added to scenarios/. The
 // scenario expects the run's violation, and lists only the parameters that differ from their
 // defaults. `origin` says where the failure was found, such as "seed 9 at commit 1a2b3c".
-std::string story_text(const ShrinkResult& result, const std::string& name,
-                       const std::string& origin);
+std::string shrunken_scenario_text(const ShrinkResult& result, const std::string& name,
+                                   const std::string& origin);
 
 // Returns a text that says how a run has failed, such as "election safety: two leaders in one
 // term". It names the check that failed and the rule that was broken. Two runs fail in the same way

@@ -125,10 +125,13 @@ void change_params(Params& params, Dice& dice) {
 void make_noise_random(const std::vector<NoiseEvent>& noise, Params::Network& network, Dice& dice) {
   const int64_t ppm = dice.between(10'000, 100'000);
   for (const NoiseEvent& event : noise) {
-    if (event.effect() == NoiseEvent::LOSE) network.set_loss_ppm(ppm);
-    if (event.effect() == NoiseEvent::DELAY) network.set_heavy_tail_ppm(ppm);
-    if (event.effect() == NoiseEvent::DUPLICATE) network.set_duplicate_ppm(ppm);
-    if (event.effect() == NoiseEvent::REPLAY) network.set_replay_ppm(ppm);
+    switch (event.effect()) {
+      case NoiseEvent::CORRUPT:  // the receiver drops a corrupted message, so it is lost, too
+      case NoiseEvent::LOSE: network.set_loss_ppm(ppm); break;
+      case NoiseEvent::DELAY: network.set_heavy_tail_ppm(ppm); break;
+      case NoiseEvent::DUPLICATE: network.set_duplicate_ppm(ppm); break;
+      case NoiseEvent::REPLAY: network.set_replay_ppm(ppm); break;
+    }
   }
 }
 

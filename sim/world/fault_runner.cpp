@@ -398,8 +398,8 @@ bool FaultRunner::damage(const Fault& fault, Host& host) {
   for (const auto& other : env_.hosts) {
     if (other.get() != &host && !other->is_damaged()) intact.push_back(other->id());
   }
-  const bool spares = env_.params.faults().damage_majority() == 0;
-  if (spares && !env_.oracles.are_quorum(intact)) return false;
+  const bool keeps_quorum_intact = env_.params.faults().damage_majority() == 0;
+  if (keeps_quorum_intact && !env_.oracles.are_quorum(intact)) return false;
   const bool is_lost = fault.kind() == NEW_DISK;
   if (takes_down(fault) || fault.kind() == OLD_COPY || is_lost) take_down(fault, host);
   if (is_lost) env_.cluster.on_new_disk(host);

@@ -186,7 +186,7 @@ bool FaultRunner::resolve(const Target& target, const Ongoing& ongoing,
     case LEADER_MAJORITY:
     case LEADER_MINORITY: {
       if (acts_as_leader == nullptr) return false;
-      const size_t quorum = acts_as_leader->members().voter_count() / 2 + 1;
+      const size_t quorum = acts_as_leader->members().majority_count();
       const size_t count = target.role() == LEADER            ? 1
                            : target.role() == LEADER_MAJORITY ? quorum
                                                               : std::max<size_t>(2, quorum) - 1;

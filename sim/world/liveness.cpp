@@ -232,7 +232,7 @@ const Host& LivenessPhase::most_applied() const {
       [&](uint32_t one, uint32_t other) { return applied(one) < applied(other); })];
 }
 
-// Returns true if the healed nodes (which were repaired and reconnected) agree completely: one of
+// Returns true if the healed nodes (which were restored and reconnected) agree completely: one of
 // them leads and all others follow it, no healed node is under repair, and all have applied the
 // same durable log and have the same state. Nodes that do not belong to the group are ignored.
 // Returns false while a change of the members is under way.

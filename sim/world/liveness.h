@@ -1,5 +1,5 @@
 // LivenessPhase is the last part of a run. All faults are over. Some nodes are healed, which means
-// that the simulator has repaired and reconnected them. All other nodes are frozen, so they take no
+// that the simulator has restored and reconnected them. All other nodes are frozen, so they take no
 // part any more. The healed nodes must now make progress, and have to reach these goals one after
 // the other:
 //

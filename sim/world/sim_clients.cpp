@@ -32,6 +32,7 @@ enum Aspect : uint64_t {
   kNoRetry,
   kUnreached,
   kLeave = 100,
+  kHurry,
 };
 
 // Returns true if `request` is newer than `other`: it belongs to a later session, or has a higher
@@ -188,6 +189,12 @@ void SimClients::on_operation(uint32_t number, uint64_t lane_number) {
   const bool leaves =
       percent(bits(lane.id.lane, lane.id.sequence, kLeave), params_.workload().leave_percent());
   if (leaves && client.client->open_count() == 0) client.client->leave_session();
+  if (params_.raft().limits_ms() > 0) {
+    // An operator can change the timeout of the Redis port's sessions while they are in use.
+    const int halves = percent(bits(lane.id.lane, lane.id.sequence, kHurry), 25) ? 1 : 2;
+    client.client->set_timeouts(ms(params_.workload().attempt_timeout_ms()),
+                                ms(params_.workload().operation_timeout_ms()) * halves / 2);
+  }
   ++lane.id.sequence;
   choose(lane.id, lane.operation);
   lane.open = true;

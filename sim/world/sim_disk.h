@@ -409,7 +409,7 @@ class SimDisk final : public Disk {
   // Returns true if the range [begin, end) overlaps an unreadable sector.
   bool is_spoiled(const File& file, uint64_t begin, uint64_t end) const;
   // Makes any unreadable sectors in the byte range [begin, end) readable. Called when the range is
-  // overwritten, because a write repairs a bad sector.
+  // overwritten, because a write makes a bad sector usable again.
   void mend(File& file, uint64_t begin, uint64_t end);
   void add_dirty(File& file, uint64_t offset, uint64_t bytes, uint64_t size_after, bool is_write);
   void make_durable(File& file, uint64_t covered);

@@ -20,7 +20,7 @@ std::unique_ptr<Cluster> make_cluster(const RunSpec& spec, const HostEnv& env, W
   return std::make_unique<ForeignCluster>(env, std::move(system), is_traced);
 }
 
-// Returns the ids of the nodes that the simulator repairs and reconnects at the end of the run.
+// Returns the ids of the nodes that the simulator heals at the end of the run.
 // These nodes must then show that they can commit entries again.
 std::vector<int64_t> nodes_to_heal(const RunSpec& spec) {
   const std::unique_ptr<System> system = make_system(spec.params);

@@ -6,9 +6,9 @@
 // gives the same run.
 //
 // A run has two phases. In the safety phase, all faults of the plan happen, and the oracles check
-// that no rule of Raft is broken. In the liveness phase, the simulator repairs and reconnects all
-// nodes or a majority of them, and stops the others. The repaired nodes must then make progress
-// (see sim/world/liveness.h).
+// that no rule of Raft is broken. In the liveness phase, the simulator heals all nodes or a
+// majority of them, and stops the others. The healed nodes must then make progress (see
+// sim/world/liveness.h).
 #pragma once
 
 #include <cstdint>
@@ -43,6 +43,7 @@ namespace tally::sim {
 // REQUIRES: params_error() and complete_plan() find no error in this RunSpec.
 // REQUIRES: the list `healed` below contains only ids of existing nodes, and no id twice.
 struct RunSpec {
+  // If you add a member that influences the run, also add it to RunRequest in scenario.proto.
   uint64_t seed = 0;
   Params params;
   std::vector<Fault> plan;

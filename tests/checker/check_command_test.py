@@ -409,7 +409,7 @@ class LongInput(unittest.TestCase):
         cls.directory.cleanup()
 
     def test_is_parsed_and_judged_quickly(self):
-        # The command needs about 0.15 s. The test allows it far more time, because the machine may
+        # The command needs about 0.15 s. The test allows it far more time, because the computer may
         # be busy and sanitizers are slow.
         before = os.times()
         result = subprocess.run([TALLYSIM, "check", self.file], capture_output=True, text=True,

@@ -290,8 +290,8 @@ TEST(HistoryReader, ReadsAMillionLinesASecond) {
   ASSERT_TRUE(parse_history(text, "h", history, error)) << error;
   const std::chrono::duration<double> took = std::chrono::steady_clock::now() - start;
   EXPECT_EQ(history.size(), line_count);
-  // The test records the speed, but does not check it, because the machine may be busy or the build
-  // may not be optimised.
+  // The test records the speed, but does not check it, because the computer may be busy or the
+  // build may not be optimised.
   RecordProperty("lines_per_second",
                  static_cast<int>(static_cast<double>(line_count) / took.count()));
 }

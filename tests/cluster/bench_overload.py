@@ -30,7 +30,7 @@ PEER_QUEUES_BYTES = 2 * 2 * 16 * MIB
 # - ENTRY_BYTES is the fixed overhead: 48 bytes for the entry itself (core/raft/entry.h), and a few
 #   for malloc.
 # - ENTRY_DATA_BYTES is the minimum size of its data: 20 bytes for the counter's name, and 12 for
-#   the rest of the command (core/counter/command.proto).
+#   the rest of the command (core/counter/operations.h).
 ENTRY_BYTES, ENTRY_DATA_BYTES = 56, 32
 # How many bytes a node may use for each waiting request, and for each answer that a client has not
 # read yet.
@@ -325,5 +325,5 @@ def measure_all(binaries, home, seconds, rounds, overload_seconds, say):
         say("connections")
         with cluster() as tally:
             # Each round compares the throughput with and without idle connections. Use at least
-            # three rounds, because the speed of the machine may vary during a single one.
+            # three rounds, because the speed of the computer may vary during a single one.
             yield connections(tally, binaries, seconds, max(3, rounds), max(3, rounds))

@@ -1,7 +1,7 @@
 """Starts the systems that `./dev bench` compares: three nodes of Tally, one redis-server, and three
 nodes of etcd.
 
-All systems run on this machine, on free ports, and store their data in one temporary directory.
+All systems run on this computer, on free ports, and store their data in one temporary directory.
 At the end, all processes and files are removed. The processor time and the memory of all systems
 are read from /proc, so they are measured in the same way.
 """

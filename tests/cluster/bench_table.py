@@ -3,7 +3,7 @@ whether the goals were reached.
 
 Some figures are ratios between two loads. Such a ratio is computed for each round separately,
 because the two loads ran shortly after each other there. The table shows the median of these
-ratios. So the ratios stay valid even if the machine is slower for some minutes.
+ratios. So the ratios stay valid even if the computer is slower for some minutes.
 """
 
 import dataclasses

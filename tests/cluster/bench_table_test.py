@@ -83,7 +83,7 @@ def expect_judged():
 
 def main():
     expect_judged()
-    # Both systems are half as fast in the second round, as on a busy machine. This must not affect
+    # Both systems are half as fast in the second round, as on a busy computer. This must not affect
     # the comparison. So our speed is divided by theirs separately for each round. This gives 2, 2
     # and 3, and the median is 2.
     results = {OURS: runs(2000, 1000, 3000), THEIRS: runs(1000, 500, 1000, syncs=None)}

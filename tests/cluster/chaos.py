@@ -4,8 +4,8 @@
     python3 tests/cluster/chaos.py BIN_DIR [--rounds 25] [--seed 1] [--clients 16] [--rate 2000]
 
 `./dev chaos` runs this script. It causes one fault after the other, of every kind that is possible
-on this machine. A fault counts only if it had a visible effect. Kinds of faults that are not
-possible on this machine are listed as NOT RUN.
+on this computer. A fault counts only if it had a visible effect. Kinds of faults that are not
+possible on this computer are listed as NOT RUN.
 
 At the end, all faults are repaired. Then all nodes must reach the same state, and the history of
 the clients must be linearizable. The exit code is 0 if everything was correct, and 1 otherwise.
@@ -275,7 +275,7 @@ heartbeat_ms: 50
 
 def permitted():
     """Returns the options for a cluster in which as many kinds of faults as possible can be
-    caused on this machine. Prints the kinds that are not possible, and why.
+    caused on this computer. Prints the kinds that are not possible, and why.
     """
     def why_not(kinds, why):
         if why:
@@ -299,7 +299,7 @@ def main():
     parser.add_argument("--clients", type=int, default=16)
     parser.add_argument("--rate", type=int, default=2000)
     arguments = parser.parse_args()
-    # Find out which faults are possible on this machine. Some need a private network namespace, so
+    # Find out which faults are possible on this computer. Some need a private network namespace, so
     # this call may restart the program inside one.
     options = permitted()
     try:

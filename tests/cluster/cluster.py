@@ -1,4 +1,4 @@
-"""Runs a real cluster for tests. It consists of several tallyd processes on this machine. With
+"""Runs a real cluster for tests. It consists of several tallyd processes on this computer. With
 `proxied`, a proxy forwards the messages between them, so that a test can cut single links.
 
     with Cluster(binaries, nodes=3, proxied=True) as cluster:
@@ -31,7 +31,7 @@ class Failure(Exception):
 
 class TooSlow(Failure):
     """Something took longer than it may. The reason can also be another program that keeps the
-    machine busy. So run_tests() repeats the test, and reports a failure only if the test is too
+    computer busy. So run_tests() repeats the test, and reports a failure only if the test is too
     slow three times in a row.
     """
 

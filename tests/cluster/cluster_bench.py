@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Compares three durable nodes of Tally with one redis-server that syncs each increment, with three
-nodes of etcd, and with the best that this machine can do. Everything runs on this machine, and the
-clients use the same cores as the servers.
+nodes of etcd, and with the best that this computer can do. Everything runs on this computer, and
+the clients use the same cores as the servers.
 
     ./dev bench [--quick] [--rounds 5] [--seconds 2]
 
 Each round starts all systems again and runs each load once, alternating between Tally and Redis.
-The table shows the medians of all rounds. Do not compare figures of different runs: machines
-differ, and even the same machine is faster at some times than at others.
+The table shows the medians of all rounds. Do not compare figures of different runs: computers
+differ, and even the same computer is faster at some times than at others.
 """
 
 import argparse
@@ -118,7 +118,7 @@ class Bench:
         self.binaries = arguments.binaries
         self.home = home
         # The measurements: for each pair (load, system), a list with one result per round. The
-        # special key "floors" holds this machine's raw latencies for a disk sync and a network
+        # special key "floors" holds this computer's raw latencies for a disk sync and a network
         # round trip.
         self.results = {}
         self.missing = []  # measurements that were not possible, and the reasons

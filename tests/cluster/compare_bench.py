@@ -44,7 +44,7 @@ def median_interval(values):
     """Returns the median of the values and its 95 % confidence interval.
 
     Both ends of the interval are values from the list. So a few extreme values, measured while
-    another program was using the machine, have no influence.
+    another program was using the computer, have no influence.
     """
     ordered = sorted(values)
     count = len(ordered)

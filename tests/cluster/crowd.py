@@ -173,7 +173,7 @@ class CutOff:
 
 def cut_off(readers, port, pid, limit=120):
     """Waits until the node has disconnected all clients that never read. Meanwhile, another
-    client sends increments. This can take long on a busy machine, because a Redis client is
+    client sends increments. This can take long on a busy computer, because a Redis client is
     disconnected only when it has too many unread answers.
     """
     end, peak, served, longest = time.monotonic() + limit, 0, 0, 0

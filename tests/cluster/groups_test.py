@@ -130,7 +130,7 @@ def test_one_command_replaces_a_node_in_all_groups():
 def test_leaders_are_spread_and_their_heartbeats_travel_together():
     names = ["counter", *(f"g{number}" for number in range(11))]
     with Groups(",".join(names)) as cluster:
-        # Repeat `tallyctl rebalance` until the leaders are evenly spread. On a busy machine, an
+        # Repeat `tallyctl rebalance` until the leaders are evenly spread. On a busy computer, an
         # election can undo a transfer of leadership.
         wait_for(lambda: cluster.rebalance() == {1: 4, 2: 4, 3: 4}, "three nodes share the work")
         cluster.stop(3)

@@ -120,7 +120,7 @@ class SmallDisk:
 
     @staticmethod
     def possible():
-        """Returns "" if small disks can be created on this machine. Otherwise returns the reason
+        """Returns "" if small disks can be created on this computer. Otherwise returns the reason
         why not.
         """
         if os.geteuid() != 0:

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Tests the programs tallyd, tallyctl and tallyproxy as users run them, in real clusters on this
-machine.
+computer.
 
 These tests are short. For a long test with random faults, run `./dev chaos`
 (tests/cluster/chaos.py).
@@ -32,7 +32,7 @@ from isolation import SmallDisk
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
 FAST = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 # Options for tests that need the same leader throughout. With the short election timeout of FAST, a
-# busy machine or a slow disk could cause an election at any time.
+# busy computer or a slow disk could cause an election at any time.
 STEADY = ("--election-timeout-ms", "2000", "--heartbeat-ms", "50")
 
 
@@ -1652,7 +1652,7 @@ def test_short_chaos():
     summary = json.loads(done.stdout)
     print(json.dumps(summary))
     expect(all(count == 1 for count in summary["faults"].values()), f"{summary['faults']}")
-    expect(len(summary["faults"]) >= 10, "the kinds that need nothing of the machine")
+    expect(len(summary["faults"]) >= 10, "the kinds that need nothing of the computer")
     expect(summary["bench"]["ok"] > 1000, f"little was done: {summary}")
 
 

@@ -36,7 +36,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 NODE_MODULES = HERE.parents[1] / "build/clients/node_modules"
 FAST = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 # The time limit in seconds for everything that should be fast. It is so long because other programs
-# may be using the machine.
+# may be using the computer.
 PATIENCE = 60
 
 
@@ -267,7 +267,7 @@ def test_libraries_count_through_leader_kills():
                 began[name, where] = subprocess.Popen(
                     words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
                     env=environment)
-        # On a busy machine, some libraries may need long to connect. Wait until all of them have
+        # On a busy computer, some libraries may need long to connect. Wait until all of them have
         # sent increments before the first node is killed.
         until = time.monotonic() + PATIENCE
         for (name, where), process in began.items():
@@ -590,7 +590,7 @@ def test_bytes_that_no_library_sends():
 def test_many_connections_and_slow_readers():
     """Opens 10,000 idle and 1,000 busy connections, and then connects clients that never read
     their answers. `./dev bench` does the same. But here the limits are less strict, because
-    other programs may use the machine at the same time.
+    other programs may use the computer at the same time.
     """
     if "TALLY_SANITIZE" in os.environ:
         print("   skipped: with sanitizers, nodes are slower and need more memory")
@@ -598,7 +598,7 @@ def test_many_connections_and_slow_readers():
     with Tally(BIN, within=None, redis=True) as tally:
         done = connections(tally, BIN, seconds=1, rounds=2)
         print("   " + done.line().replace("\n", "\n   "))
-        # A bad measurement may only mean that the machine is busy. So raise TooSlow, which makes
+        # A bad measurement may only mean that the computer is busy. So raise TooSlow, which makes
         # the test runner try again before it reports a failure.
         failures = done.failures(busy_ratio=0.5)
         if failures:

@@ -3,7 +3,7 @@
 one without.
 
 The loads alternate between the two clusters. Each ratio compares two loads that ran directly
-after each other. So the ratios stay valid even if the machine becomes slower.
+after each other. So the ratios stay valid even if the computer becomes slower.
 """
 
 import argparse

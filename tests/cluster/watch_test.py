@@ -75,7 +75,7 @@ def test_watch_draws_a_screen():
         with subprocess.Popen(bench, stdout=subprocess.DEVNULL):
             screen.wait_for("half of them within")
 
-        leader = cluster.wait_leader()  # a busy machine may have caused an election
+        leader = cluster.wait_leader()  # a busy computer may have caused an election
         cluster.kill(leader)
         screen.wait_for(f"node {leader} does not answer: ")
         new_leader = cluster.wait_leader()

@@ -313,7 +313,7 @@ TEST_P(RaftTranscript, HappensAsWritten) {
     if (rewriting) continue;
     ASSERT_EQ(to_text(block.expected), to_text(happened))
         << path.string() << ": after\n"
-        << to_text(block.commands) << "If the new story is right, run with TALLY_REWRITE=1.";
+        << to_text(block.commands) << "If the new transcript is right, run with TALLY_REWRITE=1.";
   }
   if (rewriting) std::ofstream(path) << rewritten;
 }

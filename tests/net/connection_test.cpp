@@ -1,5 +1,5 @@
 // Tests which messages a connection accepts from the other end. Also tests that text from other
-// machines is escaped before it appears in a log message.
+// computers is escaped before it appears in a log message.
 #include "net/tcp/connection.h"
 
 #include <gtest/gtest.h>

@@ -23,6 +23,19 @@ TEST(ChildRunner, RunsAreTheSameAsInThisProcess) {
   }
 }
 
+TEST(ChildRunner, RecordsARunAndRepeatsItFromTheRecord) {
+  ChildRunner runner(60 * kSecondNs);
+  sim::RunSpec spec = random_run(4);
+  spec.record = true;
+  const sim::RunRecord record = runner.run(spec).record();
+  ASSERT_GT(record.noise_size(), 0);
+  ASSERT_GT(record.operation_size(), 9);
+  spec.params.mutable_network()->set_loss_ppm(0);
+  spec.noise.assign(record.noise().begin(), record.noise().end());
+  spec.operations.assign(record.operation().begin(), record.operation().begin() + 9);
+  EXPECT_EQ(runner.run(spec).digest(), sim::run(spec).digest);
+}
+
 TEST(ChildRunner, GoesOnAfterARunHasEndedItsProcess) {
   ChildRunner runner(60 * kSecondNs);
   sim::RunSpec broken = random_run(1);

@@ -79,7 +79,8 @@ TEST_P(ScenarioFile, RunsOkTwiceWithOneDigest) {
   const Scenario scenario = load(GetParam());
   const auto seed = static_cast<uint64_t>(scenario.seed());
   const RunResult first = run_as_told(scenario, seed);
-  EXPECT_EQ(first.faults_idle, 0u) << "a fault of the story does nothing (--trace text says which)";
+  EXPECT_EQ(first.faults_idle, 0u)
+      << "a fault of the scenario does nothing (--trace text says which)";
   EXPECT_EQ(first.verdict, RunVerdict::kOk) << why(first);
   if (kSanitized) return;  // the comparison of two runs is left to the other builds
   const RunResult second = run_as_told(scenario, seed);
@@ -121,7 +122,7 @@ TEST(Scenarios, EachEarnsItsPlace) {
     notes.push_back(run_as_told(scenario, static_cast<uint64_t>(scenario.seed())).notes);
     for (size_t i = 0; i < kNoteCount; ++i) lit[i] += notes.back()[i] > 0 ? 1 : 0;
   }
-  size_t story = 0;
+  size_t position = 0;
   for (const std::string& name : scenario_names()) {
     const Scenario scenario = load(name);
     EXPECT_TRUE(scenario.has_group()) << name;
@@ -130,10 +131,10 @@ TEST(Scenarios, EachEarnsItsPlace) {
           << name << " catches " << bug;
     }
     bool only_one = false;
-    for (size_t i = 0; i < kNoteCount; ++i) only_one |= notes[story][i] > 0 && lit[i] == 1;
+    for (size_t i = 0; i < kNoteCount; ++i) only_one |= notes[position][i] > 0 && lit[i] == 1;
     EXPECT_TRUE(scenario.catches_size() > 0 || only_one || expects_violation(scenario))
         << name << " shows nothing of its own";
-    ++story;
+    ++position;
   }
 }
 

@@ -223,13 +223,13 @@ TEST(Shrink, EndsWithWhatTheFailureNeeds) {
   EXPECT_EQ(result.without[1].outcome, "passes");
 }
 
-TEST(Shrink, WritesAStoryThatReadsBackAsTheSameRun) {
+TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
   ShrinkHooks hooks;
   hooks.run = pretend;
   const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
-  const std::string text = story_text(result, "things-fall-up", "seed 9");
+  const std::string text = shrunken_scenario_text(result, "things-fall-up", "seed 9");
   Scenario scenario;
-  ASSERT_EQ(parse_scenario(text, "story", scenario), "") << text;
+  ASSERT_EQ(parse_scenario(text, "scenario", scenario), "") << text;
   // The scenario expects the check `gravity` to fail. That check exists only in this test, so
   // make_run_spec() would reject the scenario. Remove the expectation.
   scenario.clear_expect();
@@ -241,9 +241,10 @@ TEST(Shrink, WritesAStoryThatReadsBackAsTheSameRun) {
   EXPECT_NE(text.find(": passes\n"), std::string::npos);
   ShrinkResult steady = result;
   steady.spec.params.set_steady_ms(0);
-  EXPECT_EQ(story_text(steady, "x", "y").find("# steady_ms"), std::string::npos);
+  EXPECT_EQ(shrunken_scenario_text(steady, "x", "y").find("# steady_ms"), std::string::npos);
   steady.spec.params.set_steady_ms(7);
-  EXPECT_NE(story_text(steady, "x", "y").find("\n# steady_ms: 7: each link, disk and node keeps"),
+  EXPECT_NE(shrunken_scenario_text(steady, "x", "y")
+                .find("\n# steady_ms: 7: each link, disk and node keeps"),
             std::string::npos);
 }
 
@@ -264,7 +265,7 @@ TEST(Shrink, LeavesNoClientsThatDrawOperationsWhereNoneIsNeeded) {
   EXPECT_TRUE(result.spec.operations.empty());
   EXPECT_EQ(result.spec.params.workload().clients(), 0);
   EXPECT_EQ(result.spec.params.raft().heartbeat_ms(), 20) << "parameters are calm again";
-  const std::string text = story_text(result, "x", "y");
+  const std::string text = shrunken_scenario_text(result, "x", "y");
   EXPECT_NE(text.find("clients: 0"), std::string::npos) << text;
   EXPECT_EQ(text.find("drawn"), std::string::npos) << text;
 }
@@ -277,7 +278,7 @@ TEST(Shrink, SaysWhereOperationsStayDrawn) {
   const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
   EXPECT_EQ(result.error, "");
   EXPECT_GT(result.spec.params.workload().clients(), 0);
-  const std::string text = story_text(result, "x", "y");
+  const std::string text = shrunken_scenario_text(result, "x", "y");
   EXPECT_NE(text.find("whose operations are drawn"), std::string::npos) << text;
   EXPECT_EQ(text.find("no fault, operation or"), std::string::npos) << text;
 }
@@ -296,7 +297,7 @@ TEST(Shrink, LeavesOutNoOperationThatTheViolationNames) {
     result.spec.operations.push_back(operation);
   }
   const auto told = [&] {
-    std::string text = story_text(result, "x", "y");
+    std::string text = shrunken_scenario_text(result, "x", "y");
     text = text.substr(0, text.find("\nname:"));
     for (size_t at = text.find("\n#"); at != std::string::npos; at = text.find("\n#")) {
       text.erase(at, 2);
@@ -487,7 +488,8 @@ TEST(Shrink, WarnsIfAHangHasShrunkToARunThatIsOnlyLong) {
   };
   const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
   EXPECT_NE(result.warning.find("may not really hang"), std::string::npos);
-  EXPECT_NE(story_text(result, "x", "y").find("needs more than 200000 events"), std::string::npos);
+  EXPECT_NE(shrunken_scenario_text(result, "x", "y").find("needs more than 200000 events"),
+            std::string::npos);
 }
 
 TEST(Shrink, RefusesWhatDoesNotFailOrFailsOtherwise) {
@@ -523,7 +525,7 @@ TEST(Shrink, OutOfTimeGivesWhatThereIsAndSaysSo) {
   const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
   EXPECT_FALSE(result.minimal);
   EXPECT_EQ(fingerprint(result.after), "gravity: things fall up");
-  EXPECT_NE(story_text(result, "x", "y").find("Not minimal"), std::string::npos);
+  EXPECT_NE(shrunken_scenario_text(result, "x", "y").find("Not minimal"), std::string::npos);
 }
 
 TEST(Shrink, OfARealRunKeepsItsFingerprint) {

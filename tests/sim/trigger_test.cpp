@@ -70,7 +70,7 @@ const std::string kJumpOfN1 =
 TEST(Trigger, WaitsForANote) {
   const Told all = told(kill("role: SUBJECT", "when { note { name: 'became_leader' } }"));
   const std::string elected = all.line_with({"elected leader"});
-  const std::string fault = all.line_with({"fault 1: kill that node"});
+  const std::string fault = all.line_with({"fault 1: kill the node that triggers the fault"});
   EXPECT_EQ(ms_of(fault), ms_of(elected));
   // `who` is the node that has become leader, such as "n2". The fault must kill this node, so the
   // fault's line in the trace must contain "(n2)" in this example.
@@ -111,7 +111,8 @@ TEST(Trigger, CountsNotesOnlyFromItsTime) {
 TEST(Trigger, WaitsForAnEntryThatIsAppendedAndNotCommitted) {
   const Told all =
       told(kJumpOfN1 + kill("role: SUBJECT", "when { appended { index: 20 node: 2 } }"));
-  const std::string fault = all.line_with({"fault 2: kill that node", "(n2)"});
+  const std::string fault =
+      all.line_with({"fault 2: kill the node that triggers the fault", "(n2)"});
   ASSERT_FALSE(fault.empty());
   std::string before;
   for (const std::string& line : all.lines) {

@@ -16,7 +16,7 @@
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/scenario.h"
-#include "sim/plan/stories.h"
+#include "sim/plan/variations.h"
 #include "tests/effort.h"
 
 namespace tally::sim {
@@ -48,14 +48,14 @@ RunSpec small(const std::string& text, uint64_t seed = 1) {
 std::vector<uint64_t> seeds_with_faults(size_t count) {
   std::vector<uint64_t> seeds;
   for (uint64_t seed = 1; seeds.size() < count; ++seed) {
-    if (!draw_story(seed) && swarm(seed).plan.size() >= 4) seeds.push_back(seed);
+    if (!is_variation(seed) && swarm(seed).plan.size() >= 4) seeds.push_back(seed);
   }
   return seeds;
 }
 
 TEST(Swarm, ARunThatBeginsLikeAScenarioKnowsItsName) {
   for (uint64_t seed = 1; seed <= 40; ++seed) {
-    EXPECT_EQ(swarm(seed).begins_like.empty(), !draw_story(seed)) << "seed " << seed;
+    EXPECT_EQ(swarm(seed).begins_like.empty(), !is_variation(seed)) << "seed " << seed;
   }
 }
 
@@ -75,6 +75,20 @@ TEST(Swarm, AVariedScenarioGetsRandomFaultsBeforeItEnds) {
   }
   EXPECT_GT(crash_times.size(), 3u);
   EXPECT_GT(early_count, 10);
+}
+
+TEST(Swarm, LikeAllVariesManyScenariosAndTheHabitsOfTheirClients) {
+  std::set<std::string> names;
+  int resuming_count = 0;
+  for (uint64_t seed = 1; seed <= 200; ++seed) {
+    RunSpec spec;
+    ASSERT_EQ(make_run_spec(all_variations(), seed, {}, spec), "");
+    EXPECT_NE(spec.begins_like, "") << "seed " << seed;
+    names.insert(spec.begins_like);
+    if (spec.params.workload().resumed_percent() > 0) ++resuming_count;
+  }
+  EXPECT_GT(names.size(), 50u);
+  EXPECT_GT(resuming_count, 10);
 }
 
 TEST(Swarm, AVariedScenarioMayNotExpectAnything) {

@@ -138,7 +138,7 @@ std::string json(const Figures& figures) {
 int run(int argc, char** argv) {
   std::string directory;
   int64_t time_ms = 2000;
-  CLI::App app{"floor_bench: what this machine can do at best", "floor_bench"};
+  CLI::App app{"floor_bench: what this computer can do at best", "floor_bench"};
   app.add_option("directory", directory, "Where to write")->required();
   app.add_option("--milliseconds", time_ms, "For each figure")->check(CLI::Range(10, 600'000));
   try {

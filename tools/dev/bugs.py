@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Adds known Raft bugs to the code, one at a time, and measures how soon a sweep catches each.
+"""Adds planted bugs to the code, one at a time, and measures how soon a sweep catches each.
 
 Each bug is a patch file, tests/bugs/NAME.patch. The file begins with lines that describe the bug:
 
@@ -259,15 +259,15 @@ def shrink(program, bug, seed, out):
     Returns a dictionary with the size of the run before and after shrinking, the CPU time that this
     took, and the path of the scenario file. Returns None if shrinking fails.
     """
-    story = out / f"{bug.name}-{seed}.txtpb"
-    lines = call([program, "shrink", "--seed", str(seed), "--out", story, "--json",
+    scenario = out / f"{bug.name}-{seed}.txtpb"
+    lines = call([program, "shrink", "--seed", str(seed), "--out", scenario, "--json",
                   *bug.arguments])
     if not lines:
         return None
     line = lines[-1]
     return {**{name: line["after"][name] for name in ("faults", "nodes", "ops", "events")},
             "cpu_ns": line["cpu_ns"], "before": line["before"], "minimal": line["minimal"],
-            "fingerprint": line["fingerprint"], "story": str(story.relative_to(TOP))}
+            "fingerprint": line["fingerprint"], "story": str(scenario.relative_to(TOP))}
 
 
 def median_of(shrunk):
@@ -323,16 +323,16 @@ def measure(bug, arguments):
 # ---- Scenarios ----------------------------------------------------------------------------------
 
 
-def stories_by_bug(program):
+def scenarios_by_bug(program):
     """Returns a dictionary from each bug to the names of the scenarios that claim to catch it."""
-    stories = {}
-    for story in call([program, "list", "--json"]):
-        for bug in story["catches"]:
-            stories.setdefault(bug, []).append(story["name"])
-    return stories
+    scenarios = {}
+    for scenario in call([program, "list", "--json"]):
+        for bug in scenario["catches"]:
+            scenarios.setdefault(bug, []).append(scenario["name"])
+    return scenarios
 
 
-def run_stories(bug, names, arguments):
+def run_scenarios(bug, names, arguments):
     """Runs all scenarios that claim to catch this bug. Returns one report per scenario."""
     reports = [{"bug": bug.name, "story": name, "caught": False, "oracle": None} for name in names]
     try:
@@ -347,7 +347,7 @@ def run_stories(bug, names, arguments):
     return reports
 
 
-def print_story(report):
+def print_scenario_report(report):
     caught_by = report["oracle"] if report["caught"] else "NOT CAUGHT"
     print(f"{report['story']:<40} {report['bug']:<34} {report.get('error', caught_by)}")
 
@@ -400,7 +400,7 @@ def parse_arguments():
                              "failure of each; report medians")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="J")
     parser.add_argument("--stories", action="store_true",
-                        help="instead of sweeping, run the stories that say they catch a bug")
+                        help="instead of sweeping, run the scenarios that say they catch a bug")
     parser.add_argument("--no-shrink", dest="shrink", action="store_false",
                         help="do not make the failing seed small")
     parser.add_argument("--json", action="store_true", help="one line per bug")
@@ -431,9 +431,9 @@ def main():
             say(f"bugs: the copy without any bug {failed}")
             return 3
         if arguments.stories:
-            stories = stories_by_bug(BUILD / "bin" / "tallysim")
-            reports = (report for name in arguments.names if name in stories for report in
-                       run_stories(Bug(BUGS / f"{name}.patch"), stories[name], arguments))
+            scenarios = scenarios_by_bug(BUILD / "bin" / "tallysim")
+            reports = (report for name in arguments.names if name in scenarios for report in
+                       run_scenarios(Bug(BUGS / f"{name}.patch"), scenarios[name], arguments))
         else:
             if not arguments.json:
                 print_header()
@@ -447,7 +447,7 @@ def main():
             if arguments.json:
                 print(json.dumps(report))
             elif arguments.stories:
-                print_story(report)
+                print_scenario_report(report)
             else:
                 print_report(report)
             sys.stdout.flush()

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes certificates for a cluster that uses TLS.
 
-    ./dev certs                                       for a cluster on this machine
+    ./dev certs                                       for a cluster on this computer
     ./dev certs /etc/tally --nodes 1=10.0.0.1,2=10.0.0.2,3=10.0.0.3
     ./dev certs /etc/tally --clients shop=count       one more client for the same cluster
     ./dev certs /etc/tally                            renews all certificates in this directory

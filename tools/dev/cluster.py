@@ -13,7 +13,7 @@
   resume N           continue node N after `pause`
   partition N... | M...
                      cut the network between the nodes on the left and those on the right
-  heal               repair the whole network
+  heal               reconnect all nodes
   logs [N]           show the last log lines of node N, or of all nodes
 
 Without a verb, the command is `up`. The nodes listen on 127.0.0.1, ports 8081, 8082 and 8083. Redis

@@ -296,6 +296,14 @@ int ChildRunner::stop() {
 }
 
 SeedReport ChildRunner::run(const sim::RunSpec& spec) {
+  const bool is_reused = pid_ >= 0;
+  const SeedReport report = run_once(spec);
+  // An earlier run may have damaged the memory of the process without failing itself. So believe a
+  // crash only if it also happens in a new process.
+  return is_reused && report.oracle() == "crash" ? run_once(spec) : report;
+}
+
+SeedReport ChildRunner::run_once(const sim::RunSpec& spec) {
   if (pid_ < 0) start();
   const std::string request = with_size(request_for(spec));
   for (std::string_view rest = request; !rest.empty();) {

@@ -73,6 +73,7 @@ class ChildRunner {
 
  private:
   void start();
+  sim::SeedReport run_once(const sim::RunSpec& spec);
 
   const uint64_t wall_ns_max_;
   pid_t pid_ = -1;   // -1 while there is no child process

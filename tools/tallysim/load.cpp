@@ -11,7 +11,7 @@
 #include <map>
 #include <system_error>
 
-#include "sim/plan/stories.h"
+#include "sim/plan/variations.h"
 #include "tools/tallysim/output.h"
 
 namespace tally::tools {
@@ -42,7 +42,7 @@ namespace {
 // Returns the texts of the scenarios that were compiled into this program, by their names.
 std::map<std::string, std::string_view> built_in_scenarios() {
   std::map<std::string, std::string_view> texts;
-  for (const std::string_view text : sim::story_texts()) {
+  for (const std::string_view text : sim::scenario_texts()) {
     sim::Scenario scenario;
     if (sim::parse_scenario(text, "", scenario).empty()) texts.emplace(scenario.name(), text);
   }
@@ -66,6 +66,10 @@ std::string load(const std::string& name_or_file, Loaded& loaded) {
   loaded = Loaded();
   if (name_or_file.empty()) {
     loaded.scenario = sim::swarm_scenario();
+    return {};
+  }
+  if (name_or_file == "like:all") {
+    loaded.scenario = sim::all_variations();
     return {};
   }
   if (constexpr std::string_view kLike = "like:"; name_or_file.starts_with(kLike)) {

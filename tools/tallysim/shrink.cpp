@@ -151,7 +151,9 @@ int shrink_command(const ShrinkOptions& options) {
   }
   const std::string origin = fmt::format("seed {} at commit {}", seed, commit_id());
   const std::string name = std::filesystem::path(options.out).stem().string();
-  if (!write_text_file(options.out, story_text(result, name, origin))) return kExitEnvironment;
+  if (!write_text_file(options.out, shrunken_scenario_text(result, name, origin))) {
+    return kExitEnvironment;
+  }
   const uint64_t cpu = cpu_ns(RUSAGE_SELF) + cpu_ns(RUSAGE_CHILDREN);
   const Size before = size_before(spec, result.before);
   (options.json ? print_json : print_text)(result, before, size_after(result), options, cpu);

@@ -100,7 +100,7 @@ std::string course_text(const RunSpec& spec, const std::string& message) {
   // it.
   std::vector<std::pair<int64_t, std::string>> steps;
   for (const Fault& fault : spec.plan) {
-    steps.emplace_back(fault.trigger().at_ms() * 1000,
+    steps.emplace_back(std::max(fault.trigger().at_ms(), fault.trigger().from_ms()) * 1000,
                        capitalized(trigger_text(fault.trigger())) + ": " + fault_text(fault));
   }
   const std::vector<size_t> told = told_operations(spec, message);
@@ -174,8 +174,8 @@ std::string head_text(const ShrinkResult& result, const std::string& origin) {
 
 }  // namespace
 
-std::string story_text(const ShrinkResult& result, const std::string& name,
-                       const std::string& origin) {
+std::string shrunken_scenario_text(const ShrinkResult& result, const std::string& name,
+                                   const std::string& origin) {
   const RunSpec& spec = result.spec;
   Scenario scenario = spelled_out(spec);
   scenario.set_name(name);

@@ -1,4 +1,4 @@
-#include "sim/plan/stories.h"
+#include "sim/plan/variations.h"
 
 #include <algorithm>
 #include <string>
@@ -15,15 +15,15 @@
 namespace tally::sim {
 namespace {
 
-// With the value 4, one seed in four produces a "story": a run that follows a scenario file with
-// small random changes (see stories.h). The other seeds produce fully random runs.
-constexpr uint64_t kSeedsPerStory = 4;
+// With the value 4, one seed in four produces a variation: a run that follows a scenario file with
+// small random changes (see variations.h). The other seeds produce fully random runs.
+constexpr uint64_t kSeedsPerVariation = 4;
 
 // The random choices that turn a scenario file into a slightly different run, such as which file is
 // used and how its times change. The enumerator is hashed together with the seed, so that each
 // choice gets its own random number.
 enum class Aspect : uint64_t {
-  kIsStory,
+  kIsVariation,
   kWhich,
   kHealed,
   kMiddle,
@@ -35,19 +35,20 @@ enum class Aspect : uint64_t {
   kSilent,
   kTime,
   kBatches,
+  kClients,
 };
 
-class StoryDrawer {
+class VariationDrawer {
  public:
-  explicit StoryDrawer(uint64_t seed) : seed_(seed) {}
+  explicit VariationDrawer(uint64_t seed) : seed_(seed) {}
 
   int64_t between(Aspect aspect, int64_t low, int64_t high, uint64_t number = 0) const {
-    const uint64_t bits =
-        draw(seed_, static_cast<uint64_t>(Stream::kStory), static_cast<uint64_t>(aspect), number);
+    const uint64_t bits = draw(seed_, static_cast<uint64_t>(Stream::kVariation),
+                               static_cast<uint64_t>(aspect), number);
     return low + static_cast<int64_t>(scale(bits, static_cast<uint64_t>(high - low) + 1));
   }
 
-  // Returns a random variation of a time from the scenario. About one call in four returns between
+  // Returns a time from the scenario, changed at random. About one call in four returns between
   // 50 and 150 percent of `time`. The other calls return `time` unchanged.
   int64_t changed(int64_t time) {
     ++times_;
@@ -62,7 +63,7 @@ class StoryDrawer {
   uint64_t times_ = 0;
 };
 
-void change_times(StoryDrawer& drawer, Fault& fault) {
+void change_times(VariationDrawer& drawer, Fault& fault) {
   Trigger& trigger = *fault.mutable_trigger();
   if (trigger.has_at_ms()) trigger.set_at_ms(drawer.changed(trigger.at_ms()));
   if (trigger.has_after_ms()) trigger.set_after_ms(drawer.changed(trigger.after_ms()));
@@ -70,10 +71,37 @@ void change_times(StoryDrawer& drawer, Fault& fault) {
   if (fault.by_ms() > 1) fault.set_by_ms(drawer.changed(fault.by_ms()));
 }
 
-// Returns the values for the parameters that a scenario file does not set. Most are the defaults.
-// In half of the runs, the sizes of messages, log entries and disk writes are random instead.
-Params open_params(const StoryDrawer& drawer, const Params& drawn) {
+// Lets the clients of `params` behave like those of the random run `drawn`: they use idempotency
+// keys, resume sessions, let sessions expire, and so on. Their number and speed do not change,
+// because a scenario's faults may depend on these.
+void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params) {
+  const Params::Workload& from = drawn.workload();
+  Params::Workload& to = *params.mutable_workload();
+  to.set_session_timeout_ms(from.session_timeout_ms() / drawn.raft().election_timeout_ms() *
+                            election_ms);
+  to.set_leave_percent(from.leave_percent());
+  to.set_keyed_percent(from.keyed_percent());
+  to.set_keys_max(from.keys_max());
+  to.set_asked_percent(from.asked_percent());
+  to.set_reuse_percent(from.reuse_percent());
+  to.set_stranger_percent(from.stranger_percent());
+  to.set_resumed_percent(from.resumed_percent());
+  to.set_pipelined_percent(from.pipelined_percent());
+  to.set_one_node_percent(from.one_node_percent());
+  to.set_no_retry_percent(from.no_retry_percent());
+  to.set_unreached_percent(from.unreached_percent());
+}
+
+// Returns the values for the parameters that `scenario` does not set. Most are the defaults. In
+// half of the runs, the clients have random habits. Independently of this, in half of the runs, the
+// sizes of messages, log entries and disk writes are random.
+Params open_params(const VariationDrawer& drawer, const Params& drawn, const Scenario& scenario) {
   Params params = calm_params();
+  const Params::Raft& given = scenario.params().raft();
+  if (scenario.operation().empty() && drawer.between(Aspect::kClients, 1, 2) == 1) {
+    const Params::Raft& raft = given.has_election_timeout_ms() ? given : params.raft();
+    copy_client_habits(drawn, raft.election_timeout_ms(), params);
+  }
   if (drawer.between(Aspect::kBatches, 1, 2) == 1) return params;
   Params::Raft& raft = *params.mutable_raft();
   raft.set_append_entries(drawn.raft().append_entries());
@@ -87,7 +115,7 @@ Params open_params(const StoryDrawer& drawer, const Params& drawn) {
 // Copies some of the random parameters in `drawn` into the scenario's `params`. For example, some
 // runs get random rates of lost messages, or less exact clocks. Timeouts are never changed, because
 // the timing of the scenario's faults depends on them.
-void change_params(const StoryDrawer& drawer, const Params& drawn, Params& params) {
+void change_params(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   // Replace the scenario's limit on the number of events. That limit is too low once
   // add_random_faults() has added more faults to the run.
   params.set_event_count_max(drawn.event_count_max());
@@ -110,7 +138,7 @@ constexpr int64_t kCalmTimeouts = 15;
 // Changes `params` so that the run follows its scenario file up to a random moment, and gets random
 // faults for the next 5 to 40 election timeouts. Then the run ends, even if the scenario has not
 // finished.
-void add_random_faults(const StoryDrawer& drawer, const Params& drawn, Params& params) {
+void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   const int64_t election_ms = params.raft().election_timeout_ms();
   const int64_t middle_ms = drawer.between(Aspect::kMiddle, 0, params.duration_ms() - 1);
   const int64_t calm_ms = kCalmTimeouts * election_ms;
@@ -154,14 +182,14 @@ void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
 }  // namespace
 
 Scenario vary(const Scenario& scenario, uint64_t seed) {
-  StoryDrawer drawer(seed);
+  VariationDrawer drawer(seed);
   const Params drawn = draw_params(seed);
-  Scenario story;
-  story.set_name(scenario.name());
-  *story.mutable_params() = open_params(drawer, drawn);
-  story.mutable_params()->MergeFrom(scenario.params());
-  change_params(drawer, drawn, *story.mutable_params());
-  add_random_faults(drawer, drawn, *story.mutable_params());
+  Scenario variation;
+  variation.set_name(scenario.name());
+  *variation.mutable_params() = open_params(drawer, drawn, scenario);
+  variation.mutable_params()->MergeFrom(scenario.params());
+  change_params(drawer, drawn, *variation.mutable_params());
+  add_random_faults(drawer, drawn, *variation.mutable_params());
   std::vector<Fault> faults;
   for (const Fault& fault : scenario.fault()) {
     for (Fault& one : without_repeats(fault)) faults.push_back(std::move(one));
@@ -171,32 +199,35 @@ Scenario vary(const Scenario& scenario, uint64_t seed) {
     // Remove the id that the scenario file gives to this fault, because a random fault that is
     // added later could get the same id. complete_plan() assigns a new one.
     fault.clear_id();
-    const int64_t calm_ms = story.params().faults().calm_end_ms();
-    const int64_t end_ms = story.params().duration_ms() - calm_ms;
+    const int64_t calm_ms = variation.params().faults().calm_end_ms();
+    const int64_t end_ms = variation.params().duration_ms() - calm_ms;
     if (fault.trigger().at_ms() >= end_ms) continue;
-    if (calm_ms > 0) end_in_time(end_ms, story.params().raft().election_timeout_ms(), fault);
-    *story.add_fault() = std::move(fault);
+    if (calm_ms > 0) end_in_time(end_ms, variation.params().raft().election_timeout_ms(), fault);
+    *variation.add_fault() = std::move(fault);
   }
   // Turn leases off if clocks can jump. A leader with a lease trusts its clock and answers reads
   // without asking the other nodes. After a clock jump, it could return old values, and the run
   // would fail although there is no bug.
-  const bool has_jumps = story.params().faults().clock_jump() > 0 ||
-                         std::any_of(story.fault().begin(), story.fault().end(),
+  const bool has_jumps = variation.params().faults().clock_jump() > 0 ||
+                         std::any_of(variation.fault().begin(), variation.fault().end(),
                                      [](const Fault& each) { return each.kind() == CLOCK_JUMP; });
-  if (has_jumps) story.mutable_params()->mutable_raft()->set_lease_ms(0);
-  *story.mutable_noise() = scenario.noise();
-  *story.mutable_operation() = scenario.operation();
-  if (drawer.between(Aspect::kHealed, 1, 2) == 1) *story.mutable_healed() = scenario.healed();
-  return story;
+  if (has_jumps) variation.mutable_params()->mutable_raft()->set_lease_ms(0);
+  *variation.mutable_noise() = scenario.noise();
+  *variation.mutable_operation() = scenario.operation();
+  if (drawer.between(Aspect::kHealed, 1, 2) == 1) *variation.mutable_healed() = scenario.healed();
+  return variation;
 }
 
-std::optional<Scenario> draw_story(uint64_t seed) {
-  const StoryDrawer drawer(seed);
-  if (drawer.between(Aspect::kIsStory, 1, kSeedsPerStory) > 1) return std::nullopt;
-  const std::span<const std::string_view> texts = story_texts();
+bool is_variation(uint64_t seed) {
+  return VariationDrawer(seed).between(Aspect::kIsVariation, 1, kSeedsPerVariation) == 1;
+}
+
+Scenario draw_variation(uint64_t seed) {
+  const VariationDrawer drawer(seed);
+  const std::span<const std::string_view> texts = scenario_texts();
   const int64_t which = drawer.between(Aspect::kWhich, 0, std::ssize(texts) - 1);
   Scenario read;
-  const std::string error = parse_scenario(texts[static_cast<size_t>(which)], "a story", read);
+  const std::string error = parse_scenario(texts[static_cast<size_t>(which)], "a scenario", read);
   CHECK(error.empty(), "{}", error);
   return vary(read, seed);
 }
