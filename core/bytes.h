@@ -28,12 +28,12 @@ class Bytes {
     char* memory = size_ > kSmall ? make_block(size_) : take_shared(log_block(), kSharedBytes);
     std::memcpy(memory, content.data(), size_);
   }
-  // Returns a copy of `content`. Use this instead of the constructor for short-lived bytes, such as
-  // the name in a request.
+  // Returns a copy of `content`. Use this instead of the constructor for bytes that are needed only
+  // in passing (for a short time), such as the name in a request.
   //
-  // Small Bytes objects share memory blocks, and a block is freed only when all its objects are
-  // gone. If short-lived objects shared a block with a long-lived log entry, that one entry would
-  // keep the whole block in memory. So this function uses separate blocks.
+  // Small Bytes objects are packed together into memory blocks. A block is freed only when all its
+  // objects are gone, so one long-lived log entry can keep a whole block in memory. This function
+  // therefore packs short-lived objects into blocks that contain no log entries.
   static Bytes passing(std::string_view content) {
     Bytes bytes;
     if (content.empty()) return bytes;
@@ -83,13 +83,13 @@ class Bytes {
 #else
   static constexpr uint32_t kSmall = 512;
 #endif
-  // The size of the memory blocks that small log entries share.
+  // Small log entries are packed together into memory blocks of this many bytes.
   static constexpr uint32_t kSharedBytes = 16 << 10;
-  // Short-lived values (see passing()) are packed together into memory blocks of this size. The
-  // blocks are small, because a block cannot be freed while even one of its values is still in use.
+  // Short-lived Bytes objects are packed together into memory blocks of this many bytes. The blocks
+  // are small, because a block cannot be freed while even one of its objects is in use.
   static constexpr uint32_t kPassingSharedBytes = 1 << 10;
-  // The largest size, in bytes, for which passing() puts its copy into a shared memory block. A
-  // larger copy gets a block of its own.
+  // A short-lived Bytes object of up to this many bytes is packed into a memory block together with
+  // others. A larger object gets a block of its own.
   static constexpr uint32_t kPassingSmall = 256;
   // A memory block in which small values are stored one after the other, so that they need no
   // allocation of their own. The next value goes at the offset `used`.

@@ -37,15 +37,16 @@ struct NodeLimits {
   // The largest number of open sessions. At this limit, the cluster refuses to open new sessions.
   // It never closes old ones to make room.
   //
-  // Part of this limit is reserved for the sessions that nodes open to serve Redis clients (see
-  // usable_sessions()). Otherwise, other clients could take all sessions and leave none for Redis.
+  // Ordinary Redis clients do not open sessions, so the nodes open sessions on their behalf. Part
+  // of this limit is reserved for that purpose (see usable_sessions()). Otherwise, other clients
+  // could take all sessions and leave none for Redis.
   uint64_t session_count_max = 100'000;
   // The largest number of idempotency keys that the cluster remembers. A client sends such a key
   // with a command, so that the command is not executed twice if the client repeats it.
   //
-  // Some of this room is reserved for clients that ask "was my command executed?" (see
-  // usable_keys()). If the answer is no, the cluster stores the key, so that it can reject the
-  // command if it arrives later.
+  // A client can also ask "was the command with this key executed?". If not, the cluster stores the
+  // key, so that the command is rejected if it arrives late. Part of this limit is reserved for the
+  // keys that are stored in this way (see usable_keys()).
   uint64_t key_count_max = 1'000'000;
   // The largest number of idempotency keys that the cluster remembers for one client IP address. At
   // this limit, it refuses commands with new keys from that address.
@@ -76,9 +77,9 @@ constexpr uint64_t usable_sessions(uint64_t count_max) { return count_max - coun
 // The cluster can store `count_max` idempotency keys. Returns how many of them new commands may
 // take up: 95 %.
 //
-// The rest is reserved for clients that ask "was my command executed?". The answer "no" must stay
-// true, even if the command is only delayed. So the cluster stores the command's key, and rejects
-// the command if it arrives later.
+// The other 5 % are reserved for the question "was my command executed?", because answering "no"
+// also stores a key. The command may still be on its way. The stored key makes the cluster reject
+// the command when it arrives, so the answer stays true.
 constexpr uint64_t usable_keys(uint64_t count_max) { return count_max - count_max / 20; }
 
 // The upper limit of NodeLimits::entry_command_count_max.

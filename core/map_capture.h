@@ -28,9 +28,9 @@ class MapCapture {
   MapCapture(const MapCapture&) = delete;
   MapCapture& operator=(const MapCapture&) = delete;
 
-  // Saves an element's value if necessary, so that read() still sees the map as it was when the
-  // capture began. The owner of the map must call this before it changes, adds or removes an
-  // element. `value` is the current value of the element, or null if the element does not exist.
+  // The owner of the map must call this function before it changes, adds or removes an element.
+  // `value` is the element's current value, or null if the element does not exist. The function
+  // saves this value for read(), unless read() is already past `key` or an older value is saved.
   void keep(KeyView key, const Value* value) {
     is_next_known_ = false;
     const bool was_read = last_ && key <= KeyView(*last_);
@@ -39,8 +39,9 @@ class MapCapture {
   }
 
   // Calls `use(key, value)` for the next element of the map, in the order of the keys. `value` is
-  // the value that the element had when this object was created. If the element did not exist then,
-  // this call skips it and does not call `use`. Returns false if there are no more elements.
+  // the value that the element had when this object was created. If the element was added later,
+  // this call only steps over it, and returns true without calling `use`. Returns false if there
+  // are no more elements.
   template <class Use>
   bool read(Use use) {
     if (!is_next_known_) next_ = last_ ? map_.upper_bound(KeyView(*last_)) : map_.begin();
@@ -76,8 +77,9 @@ class MapCapture {
   // them all at once when this object is destroyed. Freeing 100,000 values one by one would pause
   // the program for about 50 ms.
   std::pmr::unsynchronized_pool_resource memory_;
-  // The original values of the map elements that were changed before read() could return them.
-  // nullopt means that the element is new: it did not exist when this MapCapture was created.
+  // read() goes through the map one element at a time. If an element changes before read() reaches
+  // it, its original value is saved here. nullopt means that the element is new: it did not exist
+  // when this MapCapture was created.
   std::pmr::map<KeptKey, std::optional<Value>, std::less<>> before_{&memory_};
 };
 

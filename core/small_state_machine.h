@@ -13,8 +13,8 @@ namespace tally {
 class SmallStateMachine : public StateMachine {
  public:
   // Returns the whole state as bytes, which load() later gets in a single call. Equal states must
-  // give equal bytes. load() is not called for an empty string, so only the initial state may be
-  // saved as one.
+  // give equal bytes. Return an empty string only for the initial state, because load() is not
+  // called for an empty string.
   virtual std::string save() const = 0;
 
   uint64_t hash() const final;

@@ -58,9 +58,8 @@ class StateMachine {
   // Returns how many records `command` would add to the state. The caller uses this to enforce the
   // limit on the number of records.
   //
-  // `enough` is the number of records for which there is still room. If a quick overestimate is at
-  // most `enough`, the function may return it instead of counting exactly, because the command is
-  // within the limit either way.
+  // There is still room for `enough` records. If the command certainly fits, an exact count is not
+  // needed: the function may then return any number from the true count up to `enough`.
   // REQUIRES: command_error(command) is empty.
   virtual uint64_t added_record_count(std::string_view command, uint64_t enough) const {
     static_cast<void>(command), static_cast<void>(enough);

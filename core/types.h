@@ -62,7 +62,7 @@ struct Bits128 {
   constexpr auto operator<=>(const Bits128&) const = default;
 };
 
-// The id of a session, in which the nodes recognise repeated requests of a client. Anybody who
+// The id of a client's session. A session lets the nodes recognise repeated requests. Anybody who
 // knows the whole id can use the session. So logs and error messages show only `number`, and never
 // `secret`.
 struct SessionId {

@@ -31,8 +31,8 @@ std::string quoted(std::string_view bytes) {
 // contains.
 //
 // The text leaves out session secrets and idempotency keys, so that people can safely share it when
-// they ask for help. Anybody who knows such a key could use it first, and the real request would
-// then not be executed.
+// they ask for help. The cluster executes only one request per idempotency key. So an attacker who
+// knows a key could block the real request, by sending another request with that key first.
 std::string commands_text(uint64_t index, std::string_view data) {
   std::string text;
   size_t count = 0;
@@ -95,8 +95,8 @@ class Dump {
   // For a snapshot file: the index of the last log entry that the snapshot covers, taken from the
   // file's name. Empty for all other files.
   const std::optional<LogIndex> last_;
-  // The offset at which the most recently found batch ends, according to its header. The records
-  // between that header and this offset belong to the batch.
+  // A batch is a group of records that were written together, and its header says how long it is.
+  // This is the offset at which the current batch ends.
   size_t batch_end_ = 0;
   uint64_t piece_count_ = 0;
   uint64_t hash_ = 0;
@@ -167,7 +167,7 @@ void Dump::gap(size_t from, size_t to) {
   }
 }
 
-// Adds a line if the file was cut off at its end.
+// If the end of the file is missing, adds a line to the output that reports this problem.
 void Dump::end() {
   std::string_view what;
   if (number_ != 0 && bytes_.size() < kSegmentBytesMin) what = "shorter than any segment";

@@ -1,5 +1,6 @@
 // Dump: shows a file of the data directory as text, for people who examine a damaged directory. The
-// text does not contain the secrets of sessions, so it does not help an attacker to use them.
+// text leaves out the secrets with which clients prove that a session is theirs. So an attacker who
+// reads the text cannot take over a session.
 //
 // Dump checks whether each record is valid, is in the right place, and belongs to the right node.
 // It does not decide whether unreadable bytes are damage or an unfinished write, because that is

@@ -40,15 +40,17 @@ struct LogPosition {
 };
 
 // The first record of a segment file (type kSegment). The node writes it together with the
-// segment's first data, and only after it has synced the previous segment. So this header proves
-// that the previous segment was durable up to its end, `previous_end`.
+// segment's first data.
+//
+// The node always syncs the previous segment before it writes this header. So if recovery finds
+// this header, it knows that the previous segment was completely synced.
 struct SegmentHeader {
   uint64_t number = 0;  // the segment's number, which is also in the file's name
   Identity identity;    // the same in all segments of a data directory
   // The position at which the data in the previous segment file ends. {0, 0} if this is the first
   // file of the log.
   LogPosition previous_end;
-  // The node's term and vote, as they were at the end of the previous segment (`previous_end`).
+  // The term and vote that the node had when it finished writing the previous segment.
   HardState hard_state;
   // The last log entry before `previous_end`.
   EntryMark last;
@@ -56,24 +58,27 @@ struct SegmentHeader {
   // this, it has lost its end, so the log is damaged.
   uint64_t file_bytes = 0;
   // True if the node found its old log damaged, and began a new log with this file. Recovery then
-  // ignores all earlier files, and previous_end is {0, 0}. The leader repairs the node by sending
-  // it the data again. When this is complete, the node writes a record of type kWhole.
+  // ignores all earlier files, and the field `previous_end` above is {0, 0}.
+  //
+  // The leader repairs the node by sending it the lost data again. The node marks the end of this
+  // repair with a special record (type kWhole).
   bool begins_repair = false;
 };
 
 // The first record of a batch (type kBatch). A batch is a group of records that the node writes to
 // its log together. It is atomic: after a crash, recovery uses all of its records or none of them.
 struct BatchHeader {
-  // The position in the log at which this header belongs. The same bytes could turn up elsewhere,
-  // for example if the disk writes a sector to the wrong place. Recovery then knows that no batch
-  // begins there.
+  // The position in the log at which this header was meant to be written. A faulty disk can write a
+  // sector to the wrong place. So recovery accepts a header only if it finds the header at this
+  // position.
   LogPosition own;
-  // The id of the data directory. It prevents clients from forging a batch header inside the data
-  // of a command: they do not know this id, and recovery accepts no header without it.
+  // The id of the data directory. Recovery accepts a header only if it contains this id. A client
+  // could send a command whose bytes look like a header, but clients do not know the id. So
+  // recovery never mistakes such a command for a real header.
   uint64_t directory_id = 0;
-  // The position up to which the log was already synced when the node wrote this batch. A crash
-  // cannot lose synced data. So if anything before `proven` is missing or invalid, the log is
-  // damaged.
+  // The position up to which the log was already synced when the node wrote this header. A crash
+  // cannot lose synced data. So if a restarted node finds missing or invalid data before this
+  // position, it knows that the log is damaged.
   LogPosition proven;
   // The total size of the records that follow this header in the batch. A batch can contain the
   // following records, in this order:
@@ -85,9 +90,11 @@ struct BatchHeader {
   // The node's term and vote after this batch of records. Every batch header repeats them, even if
   // they have not changed, so the newest header always has the current values.
   HardState hard_state;
-  // The log is written in batches, and this is the number of this batch, counted from 1. The
-  // numbers keep growing even when a damaged log is replaced. Other nodes remember this node's
-  // newest number. So if the node is restored from an old backup, its lower number reveals this.
+  // The number of this batch. A node numbers its writes to the log (batches) from 1, and keeps
+  // counting even if it has to begin a new log.
+  //
+  // The numbers reveal when a node was restored from an old backup. For example, its log ends with
+  // batch 70, but other nodes remember that it had already written batch 90.
   uint64_t number = 0;
 };
 

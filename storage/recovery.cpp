@@ -80,8 +80,8 @@ class LogRecovery {
     kWrong,
   };
   // The log is written in batches, and the header of each batch says how much of the log had
-  // already been synced. A Claim is one such statement: the log was synced up to the position in
-  // the field `proven`. `file` and `offset` say where the header is.
+  // already been synced. A Claim is one such statement: "the log was synced up to `proven`". The
+  // fields `file` and `offset` are only for error messages, and say where the header was found.
   struct Claim {
     LogPosition proven;
     std::string file;
@@ -142,16 +142,15 @@ class LogRecovery {
   LogPosition end_;
   // The newest entry that has been replayed.
   EntryMark last_;
-  // Evidence of how far the log had been synced before the restart. It comes from batch headers,
-  // which are still readable beyond the point where the valid part of the log ends (end_). If such
-  // a header says that the log was synced past end_, durable data is missing, and the log is
-  // damaged.
+  // The furthest position up to which the log is known to have been synced. Recovery learns it from
+  // the batch headers that it finds after the valid part of the log. If the valid part ends before
+  // this position, synced data is missing, so the log is damaged.
   Claim claim_;
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
   size_t first_ = 0;
-  // True once recovery has begun to read the log entries. If it finds damage from then on, it knows
-  // which entry is affected first: the one after `last_`.
+  // True once recovery has begun to read the log entries. From then on, an error message about
+  // damage can name the first entry that may be lost: the entry after `last_`.
   bool replaying_ = false;
   // The positions at which the disk has reported a read error.
   std::vector<LogPosition> unreadable_;
@@ -163,14 +162,14 @@ class LogRecovery {
   // The number of the last batch that was replayed.
   uint64_t last_batch_ = 0;
 
-  // The newest valid header found in the log so far: its position, and the term and vote that it
-  // stores. If the log is damaged, its replacement begins with this term and vote.
+  // The position of the newest valid segment header or batch header found so far, and the term and
+  // vote in that header. If the log is damaged, the node begins a new log with this term and vote.
   LogPosition newest_;
   HardState newest_hard_state_;
   // The highest batch number in any valid header.
   uint64_t newest_batch_ = 0;
 
-  // The content of the batch that parse_batch() has read last.
+  // parse_batch() stores its results in the following members. Each call overwrites them.
   uint64_t batch_number_ = 0;
   HardState batch_hard_state_;
   std::optional<EntryMark> batch_reset_;
@@ -203,7 +202,7 @@ Recovered LogRecovery::run(LogTail& tail) {
   return std::move(result_);
 }
 
-// ---- Damage, and what is needed for a repair ----
+// ---- Reporting damage, and preparing a new log to replace a damaged one ----
 
 // Keeps track of the newest term and vote in the log, and of the highest batch number. Called for
 // the header of each segment file and of each batch of entries. `at` is the header's position. For
@@ -215,8 +214,8 @@ void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64
   newest_hard_state_ = hard_state;
 }
 
-// Reports damage if the disk could not read some part of the current log. The directory may still
-// contain files of an earlier, damaged log. Read errors in these files are ignored.
+// Reports damage and returns false if the disk could not read some part of the log. Ignores read
+// errors in old files that are left over from a log that the node has already replaced.
 bool LogRecovery::check_readable() {
   for (const LogPosition& place : unreadable_) {
     if (place.segment < files_[first_].number) continue;
@@ -239,9 +238,10 @@ bool LogRecovery::check_reach() {
                         last_batch_, known_batch_));
 }
 
-// Prepares a new, empty log to replace the damaged one. Takes the node's term and vote from the
-// newest valid header in the old files. If there is none, or if a newer header may have been lost,
-// the node cannot know how it last voted. Its vote is then set to kForgottenVote.
+// Prepares a new, empty log to replace the damaged one. Every segment and every batch has a header
+// with the node's term and vote, and the new log takes both from the newest valid header. If there
+// is none, or if the damage may have destroyed a newer one, the node cannot know how it last voted.
+// Its vote is then marked as unknown (kForgottenVote).
 void LogRecovery::prepare_repair(LogTail& tail) {
   for (const SegmentFile& file : files_) {
     if (file.started) see_header({file.number, 0}, file.header.hard_state, 0);
@@ -289,8 +289,8 @@ void LogRecovery::tell_damage() {
 }
 
 // Returns a text such as "at index 42", which tells the user where in the log the damaged `segment`
-// begins. The log has not been read yet at this point, so the function reads the earlier segments
-// to find the index.
+// begins. This function is for damage that was found before any log entries were read. So it must
+// read the earlier segments itself to find the index.
 std::string LogRecovery::index_before(uint64_t segment) {
   chain_.clear();
   const SegmentFile* next = nullptr;
@@ -437,8 +437,9 @@ std::string LogRecovery::missing_before(const SegmentFile& file) {
                      file.started ? "" : ", which holds no segment");
 }
 
-// Finds the first file of the current log. If this log has replaced a damaged one, files of the
-// damaged log may still exist. They are ignored, no matter what they contain.
+// Sets first_ to the first file of the current log. A node repairs a damaged log by beginning a new
+// log, and sets `begins_repair` in the header of the first new file. Older files may still exist,
+// but recovery ignores them.
 void LogRecovery::find_repair() {
   for (size_t i = 0; i < files_.size(); ++i) {
     if (files_[i].started && files_[i].header.begins_repair) first_ = i;
@@ -603,9 +604,11 @@ void LogRecovery::apply_batch() {
   if (batch_entries_.empty()) return;
   const LogIndex first = batch_entries_.front().index;
   if (first <= result_.base.index) {
-    // The entries of this write (batch_entries_) replace all entries that were recovered so far, so
-    // the log now begins at `first`. The entry `first - 1` was removed by compaction, and its term
-    // is unknown. Use the term 0 until join_snapshot() sets `base` to the snapshot's last entry.
+    // In Raft, a new entry replaces the old entry at its index and all later ones. This batch
+    // begins before all entries that were recovered so far, so it replaces them all.
+    //
+    // `base` is the entry just before the log's first entry. Compaction has removed it, so its term
+    // is unknown. Use the term 0 for now. join_snapshot() corrects `base` later.
     result_.base = EntryMark{first - 1, Term(0), LogTime(0)};
     result_.entries.clear();
   } else {
@@ -619,11 +622,13 @@ void LogRecovery::apply_batch() {
 // ---- What follows the last valid batch ----
 
 // Finds out how far the log is known to have been synced, and stores the result in claim_. Each
-// batch of writes has a header that says how far the log was synced at that time. The function
-// scans content_ for such headers, starting at the offset `from`, and keeps the highest value.
+// batch header contains the position up to which the log was synced before that batch was written.
+// The function searches content_ for headers from the offset `from` on, and keeps the highest
+// position.
 //
-// A client's command could imitate a header. So a header is accepted only if it contains its own
-// file offset and the id of the data directory, which clients do not know.
+// The search also passes over clients' commands, which could contain a forged header. So a header
+// is accepted only if it contains its own file offset and the id of the data directory. Clients do
+// not know this id.
 void LogRecovery::collect_claims(const SegmentFile& file, uint64_t from) {
   const std::string_view content = content_;
   for (uint64_t at = from; at + kBatchRecordBytes <= content.size(); at += kRecordAlignment) {
@@ -652,9 +657,9 @@ void LogRecovery::cut(const SegmentFile& file, uint64_t offset, uint64_t bytes) 
                   file.name, offset, last_.index.value());
 }
 
-// Examines the bytes after the log's last valid batch. Returns true if they are zeros or a write
-// that a crash has interrupted, and false if the log is damaged. Also records in `tail` where the
-// log ends.
+// Examines the bytes after the last valid write to the log. Returns false if they show that the log
+// is damaged. Zeros are not damage, and neither are the remains of a write that a crash has
+// interrupted. Also records in `tail` where the log ends.
 bool LogRecovery::judge_rest(LogTail& tail) {
   tail.end = end_;
   tail.last = last_;
@@ -666,8 +671,8 @@ bool LogRecovery::judge_rest(LogTail& tail) {
   const size_t first = chain_.empty() ? first_ : chain_.back();
   for (size_t i = first; i < files_.size(); ++i) {
     const SegmentFile& file = files_[i];
-    // Read the file into content_, unless it is the segment that was replayed last. That one is
-    // already there.
+    // Read the file into content_. Skip this for the file in which the valid log ends, because
+    // content_ still holds that file.
     if (file.number != end_.segment) read_range(file, file.size);
     const uint64_t from = file.number == end_.segment ? end_.offset : 0;
     const uint64_t rest_bytes = used_bytes(std::string_view(content_).substr(from));
@@ -697,8 +702,9 @@ Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_byt
 
 namespace {
 
-// Plans a new, empty log to replace a damaged one. `tail` says where the damaged log ends. The
-// result says where the new log begins, and marks the old files as obsolete.
+// Returns the state from which the node begins a new, empty log after it has found damage. `tail`
+// describes the damaged log. The result lists that log's files as obsolete. Nothing is written to
+// the disk yet.
 LogTail begin_anew(LogTail&& tail) {
   LogTail fresh;
   fresh.repair_owed = true;
@@ -761,9 +767,9 @@ void join_snapshot(const Identity& expected, const std::string& damage, LogTail&
     result.entries.clear();
     tail.reset_owed = true;
   } else if (result.base.index > LogIndex(0) && result.base.term == Term(0)) {
-    // Raft needs the term of the entry that precedes the log's first entry, but that term is
-    // unknown. So drop the entries that the snapshot covers. The preceding entry is then the
-    // snapshot's last one, whose term is known.
+    // Raft needs the term of the entry just before the log's first entry, but that term is unknown.
+    // The term of the snapshot's last entry is known. So make the log begin right after the
+    // snapshot, by dropping the entries that the snapshot covers.
     result.entries.erase(
         result.entries.begin(),
         result.entries.begin() + static_cast<std::ptrdiff_t>(covered.index - result.base.index));

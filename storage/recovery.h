@@ -33,11 +33,12 @@ struct LogTail {
   // The position just after the last complete and valid write to the log. {0, 0} if the log has no
   // file yet.
   LogPosition end;
-  // The size of the segment file in which the log ends. The value is 0 if the next write must begin
-  // a new file: either there is none yet, or a crash has left an unfinished write after `end`.
+  // The size of the segment file in which the log ends, or 0 if the node cannot append to that
+  // file. The value is 0 if there is no file yet, or if a crash has left an unfinished write in the
+  // file. Such a write is never overwritten, so the log continues in a new file.
   uint64_t capacity = 0;
-  // Segment files are numbered, and this is the highest number so far. If the next file was created
-  // in advance and is still unused, it does not count (see `has_spare`).
+  // The number of the newest segment file, not counting an unused file that was created in advance
+  // (see `has_spare`).
   uint64_t last_number = 0;
   // One segment of the log: its number, and the index of the last log entry before this segment.
   struct Begun {
@@ -48,15 +49,14 @@ struct LogTail {
   std::vector<Begun> begun;
   // The lowest segment number for which a file exists.
   uint64_t first_number = 1;
-  // The log is written in numbered batches. This is the highest number known to have been used, and
-  // new batches get higher ones. If the end of the log was lost, the number may come from another
-  // node that remembers it.
+  // The highest batch number that this node is known to have used. Each write to the log is one
+  // batch, and new batches get higher numbers. Nodes tell each other their batch numbers. So if the
+  // end of the log was lost, this value may come from another node.
   uint64_t last_batch = 0;
   // The newest entry that the log itself contains. A snapshot can cover newer entries.
   EntryMark last;
-  // True if the log does not fit the snapshot: the last entry that the snapshot covers is not in
-  // the log. The next write must then discard the log, and begin a new one right after the
-  // snapshot.
+  // True if the log ends before the snapshot's last entry, or has a different entry at that index.
+  // The next write must then discard the log, and begin a new one right after the snapshot.
   bool reset_owed = false;
   // True if the next file of the log (the spare segment) is ready. Its number is last_number + 1,
   // it has the right size, and it contains only zeros.
@@ -72,18 +72,19 @@ struct LogTail {
 // Reads the log and finds out whether it is damaged. Blocks until it has finished.
 // - `expected` names the node to which the log must belong.
 // - `segment_bytes` is the size that a new segment file must have.
-// - The log is written in numbered batches, and `known_batch` is one that was certainly written. A
-//   log that ends before this batch is damaged.
+// - `known_batch` says how far the log must reach. Each write to the log (a batch) has a number. If
+//   the log ends before the batch with this number, it is damaged.
+// - `tail` receives the position at which the log ends, and what else is needed to append to it.
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 
-// Checks that the recovered log fits the snapshot in `result`:
-// - If the log ends before the snapshot's last entry, or has a different entry there, the log is
-//   dropped. It begins again after the snapshot.
+// Checks that the recovered log agrees with the snapshot in `result`:
+// - If the log ends before the snapshot's last entry, or has a different entry there, all log
+//   entries are dropped. The next entry will then directly follow the snapshot.
 // - If the log begins too late, leaving a gap after the snapshot, the result is kDamaged.
 //
-// `expected` is the identity of the node. `damage` describes the newer snapshots that were skipped
-// as damaged, if any.
+// `expected` is the identity of the node. `damage` is a text about the damaged snapshot files that
+// recovery had to skip. It is empty if there were none.
 void join_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
                    Recovered& result);
 

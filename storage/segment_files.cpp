@@ -34,8 +34,9 @@ void SegmentFiles::start(const LogTail& tail) {
 // ---- Adding segments
 
 uint64_t SegmentFiles::add(const LogPosition& log_end, LogIndex last_before) {
-  // Give the new segment the next free number. The number of the newest file (last_number_) is not
-  // enough to find it. A large write can add several segments to the log before their files exist.
+  // Give the new segment the next free number. A large write can add several segments, and their
+  // files are prepared only later. So the log's last segment (log_end.segment) may have a higher
+  // number than the newest file (last_number_).
   const uint64_t number = std::max(last_number_, log_end.segment) + 1;
   begun_.push_back({number, last_before});
   return number;
@@ -93,8 +94,8 @@ void SegmentFiles::fill_spare() {
 
 // Removes one segment file that is no longer needed, if there is one.
 //
-// A crash can leave a file without a valid header in the middle of the log. Such a file gets no
-// special treatment: it is removed in its turn, once the older files are gone.
+// Files are removed in the order of their numbers, oldest first. This includes any file that is not
+// part of the log because a crash has left it without a valid header.
 void SegmentFiles::maybe_remove() {
   if (removing_ != Removing::kNothing) return;
   if (!obsolete_.empty()) {
@@ -130,9 +131,9 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
       token == kCreate || token == kTruncate || token == kFill || token == kRename;
   if (status == DiskStatus::kNoSpace && can_repeat) {
     spare_ = Spare::kNoRoom;
-    // The disk became full while the next log file was being filled with zeros. Truncate that file
-    // to free its space. A snapshot may need the space, and only a snapshot allows old log entries
-    // to be deleted.
+    // The disk became full while the next log file was being prepared. Truncate that file to free
+    // its space for a snapshot. The node needs a snapshot before it can delete old log entries and
+    // so make more room.
     if (spare_filled_ > 0) disk_.truncate(spare_name_, 0, kGiveBack);
     return Result::kNothing;
   }

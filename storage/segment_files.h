@@ -38,12 +38,12 @@ class SegmentFiles {
   // `last_before` is the index of the log's last entry. Call open_next() before writing to the new
   // segment.
   uint64_t add(const LogPosition& log_end, LogIndex last_before);
-  // Opens the next segment file for writing. Returns false if the file is not ready yet. In that
-  // case, call this function again when on_disk_done() has returned kReady.
+  // Opens the next segment file for writing. Returns false if the file is still being prepared in
+  // the background. In that case, try again after on_disk_done() reports that the file is ready.
   bool open_next(const LogPosition& log_end);
   // Continues to prepare the next segment file. To make later syncs faster, the file is filled with
-  // zeros in advance, little by little as the log grows. Call this right after each sync of the
-  // log, because just before a sync, the extra writes would delay it.
+  // zeros in advance, little by little as the log grows. Writing the zeros just before a sync of
+  // the log would delay that sync. So call this function right after each sync.
   void prepare_spare(const LogPosition& log_end);
 
   // ---- Removing segments
@@ -69,9 +69,9 @@ class SegmentFiles {
 
   // ---- Disk calls
 
-  // The lowest token that SegmentFiles uses. A token is a number that identifies a disk call when
-  // it completes. Wal, SegmentFiles and SnapshotStore share one Disk, so each has its own range of
-  // tokens: Wal the lowest, SegmentFiles the middle one, and SnapshotStore the highest.
+  // A token is a number that identifies a disk call when it completes. SegmentFiles shares its Disk
+  // with two other classes, so each class has its own range of tokens. The range of SegmentFiles
+  // begins at this value. Wal uses lower tokens, and SnapshotStore uses a higher range.
   static constexpr DiskToken kFirstToken = 16;
   enum class Result : uint8_t {
     kNothing,
@@ -82,8 +82,8 @@ class SegmentFiles {
     // The disk call has failed.
     kFailed,
   };
-  // Call this when a disk call of this object has completed. `log_end` is the position at which the
-  // log ends.
+  // SegmentFiles starts disk calls that run in the background. Call this function when one of them
+  // has completed. `log_end` is the position at which the log ends.
   Result on_disk_done(DiskToken token, DiskStatus status, const LogPosition& log_end);
   // Returns a text that says what the disk call `token` was meant to do, such as "removal of
   // wal-0000000000000001". If the call fails, the error message contains this text.
@@ -124,9 +124,9 @@ class SegmentFiles {
 
   uint64_t open_number_ = 0;
   std::string open_name_;
-  // How many bytes of the current log file were already used when the node started, or 0 if the
-  // node began this file later. The less room was left, the faster the node must get the next file
-  // ready (see spare_is_due()).
+  // The offset at which the node resumed writing in the current log file after a restart. 0 if the
+  // node has moved on to a new file since then. A high offset means that the file will soon be
+  // full, so the next file must be prepared faster (see spare_is_due()).
   uint64_t resumed_at_ = 0;
   // The number of the log's newest segment file. The spare segment, which is prepared in advance
   // and not in use yet, has the number last_number_ + 1.
@@ -148,8 +148,9 @@ class SegmentFiles {
   uint64_t first_number_ = 1;
   // Entries up to this index are no longer needed, so their segments may be removed.
   LogIndex released_;
-  // The numbers of the files (segments) of an old, damaged log, which the node has replaced with a
-  // new log. These files are removed when the node has got its lost entries back.
+  // When a node finds its log damaged, it begins a new log, and the leader sends it the lost
+  // entries. These are the numbers of the damaged log's files. The files are removed when all lost
+  // entries have arrived.
   std::deque<uint64_t> obsolete_;
   Removing removing_ = Removing::kNothing;
 };

@@ -36,14 +36,14 @@ std::optional<LogIndex> snapshot_index(std::string_view name);
 
 // The content of a snapshot file, as parse_snapshot() returns it.
 struct SnapshotContent {
-  // The format version in the file's header, even if this program does not know that version. 0:
-  // the file has no valid header.
+  // The format version that the file's header states, or 0 if the file has no valid header. It may
+  // be a version that this program does not know.
   uint64_t format = 0;
   Identity identity;
   SnapshotId id;
   std::vector<std::string> pieces;
-  // offsets[i] is the position of pieces[i] in the file. One extra offset at the end gives the
-  // position of the file's final record.
+  // offsets[i] is the position of pieces[i] in the file. After the last piece, the file has an end
+  // marker. offsets.back() is the position of this marker.
   std::vector<uint64_t> offsets;
   // hashes[i] is the hash of pieces[i] and all pieces before it (see snapshot_hash()).
   std::vector<uint64_t> hashes;
@@ -68,8 +68,8 @@ class SnapshotStore {
   // and explains why in result.message.
   std::string recover(const Identity& expected, Recovered& result);
   // Prepares the store for use. Call this once, after recover() and before the functions below.
-  // `identity` names the node that owns the directory, and is written into each new snapshot.
-  // `client` is told when a call has completed.
+  // `identity` names the node that owns the directory, and is written into each new snapshot. The
+  // store notifies `client` whenever it has finished writing or reading snapshot data.
   void start(const Identity& identity, StorageClient* client);
 
   // These functions do the work of Storage::begin_snapshot(), write_piece(), finish_snapshot(),
@@ -80,13 +80,13 @@ class SnapshotStore {
   const std::optional<SnapshotId>& newest() const { return newest_; }
   void read_piece(const SnapshotId& id, uint64_t piece);
 
-  // Wal and SnapshotStore use the same Disk, and tell their calls apart by a number, the token.
-  // Calls with this token or a higher one belong to the SnapshotStore.
+  // Wal and SnapshotStore share one Disk. Each disk call carries a number, called its token, that
+  // shows who made the call. The SnapshotStore uses the tokens from kFirstToken upwards.
   static constexpr DiskToken kFirstToken = 1 << 8;
   void on_disk_done(DiskToken token, DiskStatus status);
-  // Returns true if the disk call identified by `token` syncs a snapshot file, even if that
-  // snapshot has since been abandoned. Wal needs to know this, because it must stop writing the log
-  // after any failed sync.
+  // Returns true if `token` belongs to a sync that the store has started, even for a snapshot that
+  // it has since given up. Wal needs to know this: any failed sync may mean that the disk loses
+  // data, so Wal must then stop writing the log.
   static bool is_sync(DiskToken token);
 
  private:
@@ -135,11 +135,12 @@ class SnapshotStore {
   StorageClient* client_ = nullptr;
 
   std::optional<SnapshotId> newest_;
-  // The offsets of the pieces in the file of the newest snapshot, followed by the offset of the
-  // record that ends the file.
+  // A snapshot file consists of pieces, followed by an end marker. For the newest snapshot,
+  // offsets_[i] is the file position of piece i, and offsets_.back() is that of the end marker.
   std::vector<uint64_t> offsets_;
-  // The hash in the record of each piece of the newest snapshot. A disk can write a sector to the
-  // wrong file, so a record with a valid checksum may still belong to another snapshot.
+  // hashes_[i] is the hash stored with piece i of the newest snapshot. When the store reads a
+  // piece, it compares this hash to detect data from another snapshot. A valid checksum is not
+  // enough, because a disk can write a sector to the wrong file.
   std::vector<uint64_t> hashes_;
   // The names of old or damaged snapshot files. The store removes these files as soon as it has
   // written a new snapshot and read it back without errors.
@@ -164,11 +165,10 @@ class SnapshotStore {
   uint64_t offset_ = 0;
   // How many bytes have been written since the last sync.
   uint64_t unsynced_bytes_ = 0;
-  // How many records the store has read back so far from the snapshot file that it has just
-  // written. It reads each finished file back to check it.
+  // The store checks a finished snapshot file by reading it back, one record at a time. This is the
+  // number of records that it has read so far. Each piece of the snapshot is one record.
   uint64_t read_back_count_ = 0;
-  // The store checks a finished snapshot file by reading it back. This is the hash of the pieces
-  // that it has read so far.
+  // The hash of the pieces that the store has read back so far.
   uint64_t read_back_hash_ = 0;
 
   // If the store gives up writing a snapshot, a disk call may still be using its buffer. The buffer

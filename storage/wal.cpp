@@ -146,11 +146,12 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   return last;
 }
 
-// Decides whether this write must discard the whole log because a snapshot has replaced it. If so,
-// returns the snapshot's last entry, after which the new log begins. Otherwise, returns nullopt.
+// A snapshot can replace the whole log. If the log must be discarded for this reason before `write`
+// is stored, returns the snapshot's last entry. Otherwise, returns nullopt.
 //
-// The log is discarded if write.reset is set, or if the node found at startup that the log lacks
-// the snapshot's last entry.
+// The log must be discarded in two cases:
+// - The caller asks for it by setting write.reset.
+// - At startup, the log did not contain the snapshot's last entry (reset_owed_).
 std::optional<EntryMark> Wal::reset_of(const StorageWrite& write) {
   const std::optional<EntryMark> reset = write.reset ? write.reset : reset_owed_;
   reset_owed_.reset();
@@ -171,7 +172,7 @@ void Wal::encode_segment_header() {
   capacity_ = config_.segment_bytes;
 }
 
-// ---- Writing the log: each part is written and synced before the next one begins ----
+// ---- Writing the log: each batch is written and synced before the next one begins ----
 
 void Wal::write_part() {
   const Part& part = parts_[part_];
@@ -245,9 +246,9 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
   }
   const Token token = static_cast<Token>(disk_token);
   if (token == kLogWrite && status == DiskStatus::kNoSpace) {
-    // The disk is full, so wait until try_again() repeats the write. Nothing is lost by this,
-    // because the node has not told anybody yet that the data is stored. Only a write is repeated
-    // in this way. If a sync fails, the code below stops the log.
+    // The disk is full, so wait until try_again() repeats the write. Waiting is safe, because the
+    // node has not told anybody yet that the data is stored. A failed sync, in contrast, is never
+    // repeated: the code below then makes the log refuse all further writes.
     log_waits_ = true;
     return;
   }

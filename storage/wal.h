@@ -38,8 +38,9 @@
 namespace tally {
 
 // Returns how many bytes are reserved at the end of each segment file, so that elections still work
-// when the disk is full. A batch may use this space only if it has no entries, such as a new term
-// and vote, or if its only entry is a no-op.
+// when the disk is full. Only two kinds of write may use this space:
+// - A write without log entries, for example one that stores only a new term and vote.
+// - A write whose only entry is a no-op.
 constexpr uint64_t segment_reserve_bytes(uint64_t segment_bytes) {
   constexpr uint64_t kMost = uint64_t{64} << 10;  // enough for some hundred hard states
   return segment_bytes / 4 < kMost ? segment_bytes / 4 : kMost;
@@ -51,10 +52,10 @@ struct WalConfig {
   // The largest size of a batch. A batch is the data that the node writes to its log and then syncs
   // in one go. If there is more data to write, it is divided into several batches.
   uint64_t batch_bytes_max = uint64_t{4} << 20;
-  // The log is written in numbered batches, and is known to have reached this number. 0: nothing is
-  // known. The number comes from outside the log: from another node, or from the file named NODE in
-  // the data directory. If the log ends earlier, for example because somebody has restored an old
-  // backup, recovery treats the log as damaged.
+  // The log is written in numbered batches. This is the highest batch number that the node is known
+  // to have written, or 0 if unknown. The number comes from another node, or from the file NODE in
+  // the data directory. If the log's last batch has a lower number, for example because somebody
+  // has restored an old backup, recovery treats the log as damaged.
   uint64_t known_batch = 0;
 };
 
@@ -126,7 +127,8 @@ class Wal final : public Storage, private DiskClient {
   std::optional<EntryMark> reset_of(const StorageWrite& write);
   void write_part();
   void maybe_remove_segment();
-  // Returns true if the write in flight needs the next segment, which is not ready yet.
+  // Returns true if the write in flight must go into the next log file (segment), and is waiting
+  // for that file to be created and opened.
   bool waits_for_segment() const {
     return busy_ && parts_[part_].at.segment != segments_.open_number();
   }
@@ -137,8 +139,8 @@ class Wal final : public Storage, private DiskClient {
   const WalConfig config_;
   // The object to notify when a write has completed. Set by recover().
   StorageClient* client_ = nullptr;
-  // True once recover() has read the log and found that this node can use it, if necessary after a
-  // repair. Only then may the log be written.
+  // True once recover() has read the log and accepted it. Only then may the log be written.
+  // recover() also accepts a damaged log that still has to be repaired.
   bool writable_ = false;
   // True while a damaged log is being repaired. It becomes false when the write that ends the
   // repair begins, without waiting for that write to complete.
@@ -151,20 +153,21 @@ class Wal final : public Storage, private DiskClient {
   // writes. Empty if there was no failure.
   std::string failure_;
 
-  // These variables describe the log including all writes that have been prepared for the disk so
-  // far, even those that are not durable yet.
+  // These variables describe the log as it will be once the write in flight has completed. So they
+  // may include data that is not durable yet.
   Identity identity_;
   HardState hard_state_;
   uint64_t last_batch_ = 0;  // the number of the newest batch
   EntryMark last_;           // the newest entry
-  // If set, the next write must discard the log, and begin a new log after this entry. Recovery
-  // sets it to the snapshot's last entry if the log does not contain that entry.
+  // Normally empty. Holds the snapshot's last entry if recovery did not find that entry in the log.
+  // The snapshot then replaces the log, so the next write must discard the log and begin a new one
+  // right after the snapshot.
   std::optional<EntryMark> reset_owed_;
   // The position of the next batch.
   LogPosition end_;
-  // The size in bytes of the segment file in which the log ends. 0 means that the next batch must
-  // begin a new segment: there is none yet, or a crash has left an unfinished write in the last
-  // one.
+  // The size in bytes of the log file (segment) that is being appended to. It is 0 if there is no
+  // such file, so that the next batch must begin a new one. This happens if the log has no file
+  // yet, or if a crash has left an unfinished write in the last file.
   uint64_t capacity_ = 0;
   // The number of the newest batch that is durable.
   uint64_t durable_batch_ = 0;

@@ -36,9 +36,8 @@ TALLYSIM = str(BIN / "tallysim")
 
 OK, VIOLATION, USAGE, ENVIRONMENT, UNDECIDED = range(5)
 
-# Options that make a run small, so that it takes about 20 ms. They also serve as sample options:
-# when tallysim prints the command for repeating a run, many tests check that the command contains
-# them.
+# Options that make a run small, so that it takes about 20 ms. When tallysim prints the command for
+# repeating a run, some tests also check that these options appear in it.
 SMALL = ["--set", "workload.names=3"]
 # Limits a run to 1000 events, which is too few for any run to finish. So the simulator reports
 # every run as a violation of the kind `hang`.
@@ -51,8 +50,8 @@ OR_NULL = type(None)
 RUN_FIELDS = {
     "verdict": TEXT, "seed": NUMBER, "digest": TEXT, "events": NUMBER, "sim_ns": NUMBER,
     "wall_ns": NUMBER, "ops": OBJECT, "violation": (OBJECT, OR_NULL), "replay": TEXT,
-    # `reason` explains why a run has neither passed nor found a violation. `faults` counts the
-    # planned faults that had an effect, and those that had none.
+    # If a run is inconclusive, `reason` says why. `faults` holds two counts: the planned faults
+    # that had an effect, and those that had none.
     "reason": (TEXT, OR_NULL), "faults": OBJECT,
 }
 OPS_FIELDS = {"ok": NUMBER, "unknown": NUMBER, "rejected": NUMBER, "failed": NUMBER}
@@ -192,14 +191,14 @@ class CliTest(unittest.TestCase):
         self.expect_usage(Ran("sweep", "--seeds", "1..2", *both), "heartbeat_ms")
 
     def test_options_that_fit_some_seeds_only(self):
-        # Each seed picks its own election timeout. A seed cannot run if its timeout is too short
-        # for a heartbeat interval of 60 ms. The sweep must report such seeds as undecided, and must
-        # not skip them silently.
+        # The simulator derives the election timeout from the seed. For some seeds, this timeout is
+        # too short for a heartbeat interval of 60 ms, so they cannot be simulated. `tallysim sweep`
+        # must not skip these seeds silently, but must list them as "undecided".
         for first in range(1, 40):
             ran = Ran("sweep", "--seeds", f"{first}..{first + 5}", "--json", "--set",
                       "raft.heartbeat_ms=60", *SMALL)
-            # Look for a range in which the first seed's election timeout is long enough for the
-            # heartbeat interval, but a later seed's is too short.
+            # Stop at the first sweep that reports a seed as undecided. This needs a range of seeds
+            # in which the first seed can run, but a later seed cannot.
             if ran.code == UNDECIDED:
                 break
         self.assertEqual(ran.code, UNDECIDED, ran.err)
@@ -554,9 +553,9 @@ class CliTest(unittest.TestCase):
             return ran.stdout
 
         told = replay("a.capsule", text)
-        # The replay must report where it begins to differ from the recorded run. It uses the
-        # program `disturbed`, a simulator in which event 1500 happens one nanosecond later (see
-        # tests/sim/one-byte.patch).
+        # The run was recorded by the normal simulator, but replayed by `disturbed`. In that
+        # simulator, event 1500 happens one nanosecond later (see tests/sim/one-byte.patch). The
+        # output must name this event as the first difference.
         self.assertIn("from event 1500 on", told)
         before, today = re.search(r"  event 1499, in both: at (\d+) ns: .*\n"
                                   r"  event 1500, today:   at (\d+) ns: ", told).groups()
@@ -603,8 +602,8 @@ class CliTest(unittest.TestCase):
         ran = Ran("diverge", a, self.write("b.capsule", without_marks(text)))
         self.assertEqual(ran.code, VIOLATION)
         self.assertIn("is one of 257..320", ran.out)
-        # Change the hash of one event. Each `marks` line holds the hashes of 64 events, with four
-        # hexadecimal digits for each.
+        # The capsule file stores a hash of each event: 64 hashes per `marks` line, with four
+        # hexadecimal digits each. Change one hash. `diverge` must then name exactly that event.
         marks = re.findall(r'^marks: "(.*)"', text, re.M)
         other = marks[4][:40] + ("ffff" if marks[4][40:44] == "0000" else "0000") + marks[4][44:]
         ran = Ran("diverge", a, self.write("b.capsule", text.replace(marks[4], other)))
@@ -621,9 +620,9 @@ class CliTest(unittest.TestCase):
         changed = self.capsule().replace("heartbeat_ms: 5", "heartbeat_ms: 6")
         other = self.write("b.capsule", changed)
         ran = Ran("diverge", a, other)
-        # The two files contain the same recorded events, because only the heartbeat interval was
-        # edited in the copy. So `diverge` finds no event that differs. It must still warn that the
-        # files describe different runs.
+        # b.capsule is a copy of a.capsule in which the heartbeat interval was edited. The run was
+        # not repeated, so both files list the same events, and `diverge` finds none that differs.
+        # It must still warn that the files have different settings.
         self.assertEqual(ran.code, OK)
         self.assertIn("not the same run:", ran.out)
         self.assertIn("heartbeat_ms: 6", ran.out)
@@ -662,9 +661,9 @@ class CliTest(unittest.TestCase):
             self.assertEqual([part("auto", **task) for task in tasks], thirds, tasks)
         self.assertEqual([part("auto/3", **task) for task in slurm(1, 3)], thirds)
         self.assertEqual(part("auto/3", JOB_COMPLETION_INDEX="1"), thirds[1])
-        # In a Slurm array job, each task runs its own share of the seeds. If a user resubmits a
-        # single task, it is the only task of the new job. But it keeps its id, and must run the
-        # same seeds as before.
+        # "auto/3" splits the seeds into three shares, and picks one by the Slurm task id. If a user
+        # resubmits only task 3, the new job has just one task, whose id is still 3. This task must
+        # run the same seeds as before.
         self.assertEqual(part("auto/3", **slurm(3, 3)[0]), thirds[2])
 
         def refused(shard, *named, **environment):
@@ -724,8 +723,8 @@ class CliTest(unittest.TestCase):
         fine = self.write("fine.json",
                           Ran("sweep", "--seeds", "10..20", "--shard", "2/11", "--json").out)
         self.assertEqual(merge(fine).returncode, UNDECIDED)
-        # The sweep in fine.json shares a seed with the sweeps in `paths`, but ran with different
-        # flags. The merge must not reject this seed as a duplicate.
+        # One seed occurs both in fine.json and in `paths`, but it was simulated with different
+        # flags. So merge_sweeps.py must not reject this seed as a duplicate.
         self.assertEqual(merge(*paths, fine).returncode, VIOLATION)
         twice = merge(*paths, paths[0])
         self.assertEqual((twice.returncode, twice.stdout), (USAGE, ""))

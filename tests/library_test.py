@@ -37,7 +37,8 @@ CORE_PROGRAM = """
 #include <tally/core/counter/counters.h>
 int main() { return tally::Counters().value("hits") == 0 ? 0 : 1; }
 """
-# A server with a listener, which ends the program as soon as its node leads.
+# A server that registers a callback for leader changes. The callback ends the program as soon as
+# the server's own node is the leader.
 LISTENING_SERVER = """
 #include <tally/core/node/node.h>
 #include <tally/serve.h>

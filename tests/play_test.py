@@ -141,7 +141,8 @@ class Page(DebuggerTest):
         self.assertIn('was "vacuous", and is now "ok"', self.browser.text(".news"))
         self.assertEqual(self.browser.evaluate("faults.length"), 0)
 
-        # Crash n2 with the mouse, from 400 to 600 ms.
+        # Add a crash of n2: choose the crash button, and drag the mouse along n2's timeline from
+        # 400 to 600 ms of simulated time.
         self.browser.click("#all")
         self.browser.click("button[title^='The node loses its power']")
         y = self.browser.evaluate("lanes[1].top") + 5
@@ -150,8 +151,8 @@ class Page(DebuggerTest):
         self.wait_for("faults.length === 1 && earlier !== null")
         self.assertRegex(self.browser.evaluate("faults[0].text"), r"crash n2 for \d+ ms")
         self.assertAlmostEqual(self.browser.evaluate("faults[0].begin"), 400000, delta=10000)
-        # Adding the crash has made the debugger repeat the run. The new run must not differ from
-        # the previous one before the crash begins.
+        # Whenever the user adds a fault, the debugger simulates the run again. The new run must not
+        # differ from the previous one before the crash begins.
         self.assertGreaterEqual(self.browser.evaluate("earlier.at"),
                                 self.browser.evaluate("faults[0].begin"))
 
@@ -182,7 +183,8 @@ class Page(DebuggerTest):
                          [3, 0, "change"])
 
     def test_says_when_a_failure_became_inevitable(self):
-        # This run always ends with a violation, because it needs more events than are allowed.
+        # Allow the simulator only 1,000 events, which is too few to finish the run. Exceeding the
+        # limit counts as a violation, so this run always fails.
         debugger = Debugger("1", "--set", "event_count_max=1000")
         self.addCleanup(debugger.close)
         self.open(debugger.url)
@@ -209,8 +211,8 @@ class Page(DebuggerTest):
         self.assertEqual(self.browser.text("#verdict"), "ok")
 
         # The page offers guided tours, in which each step explains one event of a run. Check that
-        # all these events occur. In one tour, they occur only after the user has disconnected the
-        # leader, so the test adds a network partition for that tour.
+        # each step finds its event. One tour asks the user to disconnect the leader, so the test
+        # adds a network partition to that tour's run.
         for story in range(self.browser.evaluate("STORIES.length")):
             scenario = self.browser.evaluate(f"STORIES[{story}].scenario")
             if self.browser.evaluate(f"STORIES[{story}].steps.some((step) => step.task)"):

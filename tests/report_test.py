@@ -277,8 +277,8 @@ class Formats(unittest.TestCase):
                                     line)
                 self.assertIsNotNone(step, line)
                 self.assertLessEqual({name for name in step.groups()[:4] if name}, known)
-                # In Mermaid, the characters # ; < and > have a special meaning. So a text may
-                # contain them only as a part of codes such as #59; and <br/>.
+                # The characters in "#;<>" have a special meaning in Mermaid. So a text may contain
+                # them only in escape codes such as "#59;" and in line breaks ("<br/>").
                 text = re.sub(r"#\d+;|<br/>", "", step[5])
                 self.assertNotRegex(text, "[#;<>]")
 
@@ -489,8 +489,8 @@ class Page(unittest.TestCase):
         selected = self.view()
         self.assertRegex(selected["s"], r"^e\d+$")
         self.assertIn(link.split(" ms")[0], self.browser.text("#details"))
-        # A shared link must show the same moment of the simulated run. To check this, open the
-        # current URL again.
+        # The URL records the selected moment of the run, so that users can share it as a link. Open
+        # the current URL again, and check that the page still shows this moment.
         self.browser.open(self.page, "#" + urllib.parse.urlencode(selected))
         self.assertEqual(self.view(), selected)
         self.assertIn(link.split(" ms")[0], self.browser.text("#details"))
@@ -510,9 +510,9 @@ class Page(unittest.TestCase):
         marks = "[...document.querySelectorAll('#logs tr:last-child i')].map((mark) => mark.title)"
         self.assertRegex(" ".join(self.browser.evaluate(marks)), r"^n\d: written$")
 
-        # At the end of the run, three nodes must have applied the log entry `index`. The page's
-        # table of log entries shows only the newest ones, so click "earlier" until it shows them
-        # all.
+        # Go to the end of the run. The page's table now shows only the newest log entries, so click
+        # "earlier" until it shows them all. Then check that the table marks the entry `index` as
+        # applied on three nodes.
         self.browser.evaluate("goTo(run.lines.at(-1)[0])")
         self.assertEqual(self.browser.evaluate("document.querySelectorAll('#logs tr').length"), 21)
         while self.browser.evaluate("!byId('earlier').hidden"):

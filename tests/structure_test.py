@@ -341,8 +341,8 @@ BAD = [
     ("README.md", "FIX" "ME: write this", ["unfinished"]),
     ("README.md", "cd /ho" "me/someone/tally", ["computer-path"]),
     ("core/a.proto", "  map<string, int64> values = 1;", ["proto-map"]),
-    # An `allow` comment suppresses an error only if it gives a reason and names the rule that is
-    # broken. The first example has no reason, and the second names the wrong rule.
+    # A comment `// allow(rule): reason` suppresses an error only if it names the right rule and
+    # gives a reason. The first example has no reason, and the second names the wrong rule.
     ("sim/a.cpp", "double share = 0;  // allow(floating-point):", ["floating-point"]),
     ("sim/a.cpp", "double share = 0;  // allow(libm): printed only", ["floating-point"]),
 ]

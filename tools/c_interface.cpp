@@ -16,8 +16,8 @@ struct tally_bytes {
 namespace tally {
 namespace {
 
-// Calls `function` with `arguments`, followed by an empty output buffer. Returns the bytes that
-// `function` has written into this buffer.
+// Calls function(arguments..., &buffer) with an empty buffer. Returns the bytes that `function` has
+// written into the buffer.
 template <class Function, class... Arguments>
 std::string bytes_from(Function function, Arguments... arguments) {
   tally_bytes bytes;

@@ -34,8 +34,8 @@ const CLI::Option* find_option(const CLI::App& app, const std::string& flag) {
 }
 
 // Returns the command line rearranged so that CLI11 does not mistake a negative number for a flag.
-// For example, `inc hits -5 --json` becomes `inc hits --json -- -5`. CLI11 treats all words after
-// "--" as arguments.
+// CLI11 never treats a word after "--" as a flag, so the number is moved there. For example,
+// `inc hits -5 --json` becomes `inc hits --json -- -5`.
 std::vector<std::string> protect_negative_numbers(const CLI::App& app,
                                                   const std::vector<std::string>& words) {
   std::vector<std::string> front;

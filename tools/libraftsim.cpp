@@ -80,8 +80,9 @@ class Libraft final : public sim::System {
     params.mutable_network()->set_fifo(true);
     params.mutable_network()->set_duplicate_ppm(0);
     params.mutable_network()->set_replay_ppm(0);
-    // Let the clients keep sending requests until the run ends. The nodes' logs may become equal
-    // only when a new leader appends an entry, and a libraft leader does not append one by itself.
+    // Let the clients keep sending requests until the run ends, so that all logs become equal. A
+    // follower may keep outdated entries until the new leader appends an entry of its own. A
+    // libraft leader does not do that when it is elected, so it needs a client's request.
     params.mutable_workload()->set_silent_end(false);
   }
 

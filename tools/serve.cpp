@@ -38,7 +38,8 @@ void say(const std::string& program, const std::string& text) {
 // The values of the command-line flags, as text.
 struct Flags {
   std::string config;
-  // The values of those flags that set options of the server. The key is the name of the option.
+  // The server options that were given on the command line, by name. For example,
+  // `--heartbeat-ms 100` is stored as {"heartbeat_ms", "100"}.
   std::map<std::string, std::string, std::less<>> options;
   bool redis_redirect = false;
 };

@@ -110,8 +110,8 @@ int sweep_command(const SweepFlags& flags, SweepOptions& options) {
   error = load(flags.scenario, loaded);
   if (!error.empty()) return usage_error(error);
   options.scenario = loaded.scenario;
-  // Prepare the run of the first seed as a trial, to find out whether the options contradict each
-  // other. Such an error is then reported once, and not by each run of the sweep.
+  // Check that the options do not contradict each other, by setting up a run for the first seed.
+  // This way, a contradiction is reported once, and not again for every seed.
   sim::RunSpec spec;
   error = spec_of(loaded, options.first_seed, options.assignments, spec);
   if (!error.empty()) return usage_error(error);

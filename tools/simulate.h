@@ -16,14 +16,14 @@
 
 namespace tally {
 
-// Does what the command line says, for clusters that replicate `machine`, and returns the exit code
-// of the program. `--help` lists the subcommands. `workload` creates the commands and queries that
-// the simulated clients send.
+// Runs the simulator as a command-line program, and returns the exit code. The simulated nodes use
+// `machine` as their state machine. `workload` creates the commands and queries that the simulated
+// clients send. `--help` lists the program's subcommands.
 int simulate(int argc, char** argv, const StateMachine& machine,
              const sim::SimpleWorkload& workload);
 
-// Runs the simulator for clusters that replicate counters, and returns the exit code. This is the
-// whole program tallysim. Unlike the other overloads, it also offers the subcommand `check`, which
+// Runs the simulator with Tally's built-in state machine, the counters, and returns the exit code.
+// The program tallysim only calls this function. It offers one extra subcommand, `check`, which
 // finds out whether the recorded answers of a counter service were correct.
 int simulate(int argc, char** argv);
 

@@ -1,5 +1,6 @@
 // The C interface of Tally. With it, you can write a state machine in any language that can call C
-// functions, and serve or simulate it. docs/locks/locks.py is an example in Python.
+// functions. You can then run the state machine in a real server, or test it in the simulator.
+// docs/locks/locks.py is an example in Python.
 //
 // Link the shared library libtally.so. In C++, use tools/serve.h and tools/simulate.h instead.
 #pragma once
@@ -29,16 +30,17 @@ typedef struct tally_machine {
   // The result must depend only on the command. `apply` gets only commands that have passed this
   // check.
   void (*check)(const char* command, size_t size, tally_bytes* error);
-  // Executes a command, and appends the reply for the client. Returns 1, or 0 if the command was
-  // refused and has changed nothing. `log_time_ns` is the time that the leader has written into the
-  // log, in nanoseconds. It never goes back.
+  // Executes a command, and appends the client's answer to `reply`. Returns 1 on success. Returns 0
+  // if the command was refused and has changed nothing. `log_time_ns` is the leader's timestamp for
+  // the command, in nanoseconds. The timestamps of successive commands never decrease.
   int (*apply)(void* state, uint64_t log_time_ns, const char* command, size_t size,
                tally_bytes* reply);
   // Answers a query, and returns 1. If the query is not valid, appends an error message to `reply`
   // instead, and returns 0.
   int (*read)(void* state, const char* query, size_t size, tally_bytes* reply);
-  // Appends the whole state to `saved`. Equal states must give equal bytes. Append at least one
-  // byte for every state except the initial one, because `load` is never called for empty data.
+  // Appends the whole state to `saved`. Equal states must give equal bytes. If you append nothing,
+  // Tally skips `load` and restores the initial state. So append at least one byte for any other
+  // state.
   void (*save)(void* state, tally_bytes* saved);
   // Restores `state` from the bytes that `save` has written. `state` is a new state from `create`.
   // If the bytes are invalid, appends a message to `error` that says what is wrong.

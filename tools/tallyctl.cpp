@@ -60,8 +60,8 @@ constexpr std::string_view kExpiredKey =
 // group. The leader may be a new node that is not listed in --peers.
 constexpr Duration kLookUpAfter = std::chrono::milliseconds(500);
 
-// If most nodes are down, `get` gives up after this time instead of waiting for --timeout-ms. Nodes
-// that have only just restarted still have enough time to elect a leader.
+// If most nodes are down, `get` gives up after this time instead of waiting for --timeout-ms. The
+// time is long enough for nodes that have only just restarted to elect a leader.
 constexpr Duration kNoMajorityPatience = std::chrono::seconds(1);
 
 struct IncFlags {
@@ -148,8 +148,8 @@ void warn_of_age(const Client::Done& done, NodeId node) {
 // Prints the outcome of an operation, and returns the exit code. The counter's value goes to
 // stdout, and errors go to stderr. With --json, stdout always gets a JSON object instead.
 //
-// `inc` contains the flags of an increment, and is null for `get`. `refused` is true if most nodes
-// have refused this client and none has accepted it.
+// `inc` contains the flags of an increment, and is null for `get`. `refused` is true if the cluster
+// does not let this client connect, which is reported as a usage error.
 int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
          const IncFlags* inc, bool refused) {
   const Reason reason = client.reason_of(done);
@@ -228,9 +228,9 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
                  std::string_view key, bool no_access) {
   const bool applied = done.outcome == Outcome::kOk;
   const bool absent = done.reason == Reason::kNeverApplied;
-  // The cluster forgets idempotency keys after a while. So if it does not know a key, this proves
-  // "never applied" only for a recent key. tallyctl knows the age only of keys that it has
-  // generated itself, and is_expired_own_key() has already checked that such a key is recent.
+  // `absent` means that the cluster does not know the key. This alone does not prove "never
+  // applied", because the cluster forgets old keys. So claim "never applied" only for a key that
+  // tallyctl has generated: the caller has checked the timestamp in such a key, so it is recent.
   const bool never = absent && key.starts_with(kOwnKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;
@@ -322,8 +322,8 @@ int tell_reply(const ClusterFlags& flags, const CtlClient& client, const Client:
   return kExitRejected;
 }
 
-// Shows the result of an operation to the user, and returns the exit code. `refused` is true if
-// most nodes have refused this client's connection, and no node has accepted it.
+// Shows the result of an operation to the user, and returns the exit code. `refused` is true if the
+// cluster does not let this client connect, for example because the cluster name is wrong.
 using Show = std::function<int(const CtlClient& client, const Client::Done& done, bool refused)>;
 
 // Executes one operation, waits until its outcome is known, calls `show`, and returns the exit
@@ -360,8 +360,8 @@ int operate(const ClusterFlags& flags, const Cluster& cluster, Client::Operation
   return exit;
 }
 
-// Executes one of the subcommands for labelled records: `put`, `merge`, `delete` or `select`.
-// `words` are its arguments.
+// Executes the subcommand `verb` with the arguments `words`. `verb` is `put`, `merge`, `delete` or
+// `select`. These subcommands work on records: names with labels such as env=prod.
 int records_command(const ClusterFlags& flags, const Cluster& cluster, const std::string& verb,
                     const std::vector<std::string>& words) {
   const bool reads = verb == "select";
@@ -411,9 +411,9 @@ int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags&
   };
   return operate(flags, cluster, Client::Execute{.command = command, .identity = keyed},
                  [&](const CtlClient& client, const Client::Done& done, bool refused) {
-                   // If the cluster has no room for another idempotency key, send the increment
-                   // again without one. Do this only for a key that tallyctl has generated, which
-                   // is recognised by its prefix. The user did not ask for such a key.
+                   // The cluster stores only a limited number of idempotency keys. If it is full,
+                   // send the increment again without a key. Do this only if tallyctl has generated
+                   // the key, because a key that the user has chosen must not be dropped.
                    if (done.reason == Reason::kKeysFull && done.outcome == Outcome::kNotApplied &&
                        inc.key.starts_with(kOwnKeyPrefix)) {
                      return operate(flags, cluster, Client::Execute{command}, tell_value);
@@ -739,12 +739,11 @@ int run(int argc, char** argv) {
   if (get_flags.node != 0) {
     const std::string wrong = keep_only(get_flags.node, cluster);
     if (!wrong.empty()) return usage_error(wrong);
-    // Ignore --no-forward when the user has chosen a node with --node. That node may be a follower,
-    // which can answer a read only if it may forward a request to the leader.
+    // The node chosen with --node may be a follower. Before it answers a read, a follower must ask
+    // the leader what has been committed. --no-forward would forbid that, so ignore the flag.
     flags.forward = true;
-    // Only the node chosen with --node is contacted, so act as if --peers had named it. Otherwise,
-    // if it does not answer, the error message would wrongly say that no node runs at any of the
-    // default addresses.
+    // If has_peers is false and no node answers, tallyctl says that the user has forgotten --peers.
+    // That would be misleading here, because tallyctl contacts only the node chosen with --node.
     flags.has_peers = true;
     flags.finds_members = false;
   }

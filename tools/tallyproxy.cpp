@@ -252,19 +252,20 @@ class Proxy {
         if (pipe->link().mode == Mode::kCut) pipe->abort();
         pipe->settle(now);
         deadline = std::min(deadline, pipe->deadline());
-        // If the node to which this link forwards has died, stop listening, so that the proxy
-        // refuses connections just as the dead node would. Do this before closing the broken
-        // connection, because the node that opened it will then reconnect at once.
+        // If the target node has died, stop listening on its behalf, so that new connections are
+        // refused. Do this before closing the broken connection. The other side reconnects as soon
+        // as the connection closes, and that attempt must already be refused.
         Link& link = pipe->link();
         const bool may_refuse = pipe->broken() && pipe->lost_target() && link.mode == Mode::kPass;
         if (may_refuse && link.listener != nullptr && refuses(link.target)) link.listener.reset();
       }
       for (auto& [name, link] : links_) {
         if (link.listener != nullptr) continue;
-        // The proxy has stopped listening on this link's port, because the node behind it was down.
-        // Every kProbeInterval, listen again if the node is back, or if the link no longer forwards
-        // data to it. If listen() fails because another program is using the port, the next check
-        // tries again.
+        // The proxy has closed this port because the target node was down. Check every
+        // kProbeInterval whether to reopen the port. Reopen it if the target is back, or if the
+        // mode is now kCut or kHole, because these modes accept connections without needing the
+        // target. If listen() fails because another program is using the port, the next check tries
+        // again.
         if (now >= probe_at_ && (link.mode != Mode::kPass || !refuses(link.target))) listen(link);
         deadline = std::min(deadline, now + kProbeInterval);
       }
@@ -276,8 +277,8 @@ class Proxy {
   }
 
  private:
-  // Accepts connections for the link. Returns an empty string on success, and otherwise an error
-  // message.
+  // Starts listening for connections at `link.address`. Returns an empty string on success, and
+  // otherwise an error message.
   std::string listen(Link& link) {
     auto listener =
         std::make_unique<Listener>(loop_, [this, &link](int from) { open(link, from); });

@@ -93,15 +93,15 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
     case Outcome::kUnknown:
     case Outcome::kNotApplied:
       if (refuses_one_copy(response.reason)) {
-        // The leader's refusal is final, but the command may still have been applied. A follower
-        // forwarded the request, and the network may have delivered it twice. The leader may then
-        // have applied one copy and refused the other.
+        // A follower has forwarded the request, and the network may have delivered it twice. The
+        // leader may have applied one copy and refused the other. So treat the answer as a refusal,
+        // but remember that the command may have been applied.
         request.maybe_applied = true;
         on_rejection(now, request, response);
         break;
       }
-      // Ignore this failure if it belongs to an earlier attempt to send the request. There is
-      // nothing to update: the client already assumes that such an attempt may have been applied.
+      // Ignore a failure that answers an earlier attempt. The client stopped waiting for that
+      // attempt, and at that time already recorded whether it may have been applied.
       if (!newest) return;
       if (!request.operation) table_full_ = false;
       if (response.outcome == Outcome::kUnknown) request.maybe_applied = true;
@@ -137,15 +137,16 @@ bool Client::is_last_attempt(const Request& request, const ClientResponse& respo
   // kUnknown with kBadRequest. Another attempt would fail in the same way.
   if (response.outcome == Outcome::kUnknown && response.reason == Reason::kBadRequest) return true;
   const bool keys_full = response.reason == Reason::kKeysFull;
-  // If the request has certainly not been applied, the client gives up in only two cases:
-  // ClientConfig::retry is off, or the cluster's table of idempotency keys is full. The table can
-  // stay full for days, so retrying would not help.
+  // No attempt so far can have been applied. The client then gives up in only two cases:
+  // - ClientConfig::retry is off.
+  // - The cluster has no room to store the request's idempotency key. This can last for days, so
+  //   retrying would not help.
   if (!request.maybe_applied) return !config_.retry || keys_full;
-  // An earlier attempt may have been applied, so the client normally tries again to find out.
+  // An earlier attempt may have been applied, so the client normally retries to learn the outcome.
   //
-  // It gives up only if the newest attempt reached the state machine, which had no room to store
-  // its idempotency key. This proves that no earlier attempt was applied. Such an attempt would
-  // already have stored the key, so no room would have been needed.
+  // The exception: the state machine has refused the newest attempt, because it had no room for a
+  // new idempotency key. So the request's key was not stored yet. Applying the command always
+  // stores its key, so no earlier attempt was applied, and the client can give up.
   return keys_full && response.index != LogIndex(0);
 }
 
@@ -212,8 +213,9 @@ void Client::on_broken(Time now, NodeId node) { on_lost(now, node, /*maybe_arriv
 
 void Client::on_unreached(Time now, NodeId node) { on_lost(now, node, /*maybe_arrived=*/false); }
 
-// Handles attempts that will not be answered, because there is no connection to the node.
-// `maybe_arrived` says whether the node may have received and applied them.
+// Called when the connection to `node` has broken or could not be opened. Schedules a retry of the
+// requests that wait for an answer from this node. `maybe_arrived` is true if the node may have
+// received and applied them before the connection broke.
 void Client::on_lost(Time now, NodeId node, bool maybe_arrived) {
   for (const auto& request : requests_) {
     if (!request->in_flight || request->target != node) continue;
@@ -272,7 +274,7 @@ void Client::maybe_leave_session(Time now) {
   if (!in_use) leave_session();
 }
 
-// Sends the request that closes the session to the current node, which forwards it to the leader if
+// Asks a node to close the client's session. The node forwards this request to the leader if
 // necessary. The request is not added to requests_, because nobody waits for its answer.
 void Client::leave_session() {
   if (!has_session()) return;
@@ -415,8 +417,9 @@ bool Client::is_write(const Request& request) {
   return request.operation && !std::holds_alternative<Query>(*request.operation);
 }
 
-// Returns true if the request must be sent in the Client's own session. This applies to every
-// command for which the caller has supplied neither a session nor an idempotency key.
+// Returns true if the request is a command for which the caller has supplied neither a session nor
+// an idempotency key. To keep such a command from being executed twice, the Client opens a session
+// itself and sends the command in that session.
 bool Client::needs_session(const Request& request) {
   const auto* execute = request.operation ? std::get_if<Execute>(&*request.operation) : nullptr;
   return execute != nullptr && std::holds_alternative<std::monostate>(execute->identity);

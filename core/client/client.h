@@ -43,9 +43,9 @@ struct ClientConfig {
   // The seed for the client's random choices: which node it contacts first, and how long it waits
   // before a retry.
   uint64_t seed = 0;
-  // The secret part of the session id, for the sessions that the client opens automatically. Take
-  // it from the operating system's random source, because anybody who guesses it can use these
-  // sessions.
+  // The client opens a session with the cluster before it sends commands. This value becomes part
+  // of the session's id, and works like a password: anybody who guesses it can use the session. So
+  // take it from the operating system's random source.
   Bits128 secret;
   // The node that gets the first request. If this is kNoNode, the client picks one at random.
   NodeId first{};
@@ -89,9 +89,10 @@ class Client {
  public:
   // Executes a command exactly once.
   struct Execute {
-    // The encoded command. Create it with Bytes::passing(), which allocates memory for short-lived
-    // data. An empty command executes nothing, and asks for the result of the earlier command with
-    // the same `identity`.
+    // The encoded command. It is short-lived, so create it with Bytes::passing().
+    //
+    // To ask for the result of an earlier command, leave this field empty, and set `identity`
+    // (below) to the same value as in that command. Nothing is executed then.
     Bytes command;
     // A request in a session that the caller has opened with OpenSession. The caller numbers the
     // requests itself.
@@ -116,9 +117,9 @@ class Client {
   };
   // Reads from the state machine, and changes nothing.
   using Query = QueryRequest;
-  // Opens a session that the caller manages itself (see Execute::Numbered). The session's id
-  // consists of `secret` and the log index that the answer returns in Done::index. The caller must
-  // take `secret` from the system's random source, so that nobody else can guess the id.
+  // Opens a session in which the caller numbers the commands itself (see Execute::Numbered). The
+  // answer contains a log index (Done::index). This index and `secret` together form the session's
+  // id. Take `secret` from the system's random source, so that nobody else can guess the id.
   struct OpenSession {
     Bits128 secret;
   };
@@ -190,14 +191,14 @@ class Client {
   // Returns when wake() must be called next, or kNever. This is slow if there are many open
   // requests, because the function looks at each of them.
   Time deadline() const;
-  // Returns when wake() must be called next. This is faster than deadline(), which matters in
-  // programs with many clients. The time may be too early, but is never too late. Calling wake()
-  // too early does no harm.
+  // Returns the time for the next call of wake(), like deadline() above. This function is faster,
+  // which matters in programs with many clients. In exchange, the time may be earlier than
+  // necessary, but it is never too late. Calling wake() too early does no harm.
   Time due() const { return due_; }
   // Returns true if another command can be started now. There are two conditions:
   // - Fewer than operations_max operations are under way.
-  // - The command's sequence number is less than kSessionWindow above that of the oldest unanswered
-  //   command. For example, while command 1 is unanswered, command 64 can start, but 65 must wait.
+  // - The new command is not too far ahead of the oldest unanswered one. For example, while command
+  //   1 is unanswered, command 64 (kSessionWindow) can start, but command 65 must wait.
   bool has_room() const {
     return open_count_ < config_.operations_max &&
            (!has_session() || next_sequence_ - first_outstanding() < kSessionWindow);
@@ -272,12 +273,12 @@ class Client {
   ClientConfig config_;
   // The node to which requests are sent, as a position in config_.nodes.
   size_t node_ = 0;
-  // The session that the client opens automatically for its commands. `session_.number` is 0 while
-  // no such session is open.
+  // The session that the client has opened automatically in order to send commands.
+  // `session_.number` is 0 while no such session is open.
   SessionId session_;
-  // When the session was last used: the time at which the newest answered request was first sent.
-  // The nodes saw that request later, so the client never underestimates how long the session has
-  // been idle (see session_idle_max).
+  // When the session was last used (see session_idle_max). Whenever a request is answered, this
+  // time advances to the moment at which the request was first sent. The nodes received the request
+  // after that moment, so the session never looks less idle here than it does to them.
   Time session_used_at_;
   // The next unused sequence number of the session.
   uint64_t next_sequence_ = 1;

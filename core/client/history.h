@@ -49,8 +49,8 @@ struct Operation {
   // When the first request of this operation was sent, in nanoseconds of a monotonic clock.
   int64_t invoke_ns = 0;
   // When the answer arrived, in nanoseconds of the same clock as `invoke_ns`. Empty if no answer
-  // came. The operation then never ends, so it must be its client's last one: operations with the
-  // same `client` number must not overlap.
+  // came. An unanswered operation counts as running for ever. Operations of one `client` must not
+  // overlap, so this client must have no later operation in the history.
   std::optional<int64_t> return_ns;
   // The counter's value in the answer. Used only if `status` is kOk.
   int64_t value = 0;

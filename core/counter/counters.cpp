@@ -57,9 +57,9 @@ std::string Counters::command_error(std::string_view command) const {
 }
 
 uint64_t Counters::added_record_count(std::string_view command, uint64_t enough) const {
-  // Each operation takes at least four bytes, so a command of 40 bytes creates at most 10 counters.
-  // `enough` is the number of counters for which there is still room. If even the maximum fits,
-  // return it as an estimate, which is faster than decoding the command.
+  // Each operation takes at least four bytes and creates at most one counter. So a quarter of the
+  // command's size is an upper bound on the number of new counters. There is room for `enough` new
+  // counters. If the upper bound fits, return it, which is faster than counting exactly.
   constexpr size_t kOperationBytesMin = 4;
   if (command.size() / kOperationBytesMin <= enough) return command.size() / kOperationBytesMin;
   uint64_t count = 0;
@@ -91,7 +91,8 @@ auto Counters::find(std::string_view name) -> Capture::Map::iterator {
 CounterAnswer Counters::add(const Increment& increment) {
   const auto found = find(increment.name);
   if (found == counters_.end()) {
-    // The name of an existing counter has already been checked.
+    // The counter does not exist yet, so check its name. Existing counters need no check, because
+    // their names were checked when they were created.
     const std::string error = counter_name_error(increment.name);
     CHECK(error.empty(), "a command in the log is not valid: {}", error);
   }

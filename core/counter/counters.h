@@ -70,8 +70,8 @@ class Counters final : public StateMachine {
 
   // All counters, ordered by name, so that snapshots have the same order on all nodes.
   Capture::Map counters_;
-  // The counter that was changed last, unless it was removed. Often, many commands in a row change
-  // the same counter. They need not search counters_ again.
+  // Points to the counter that was changed last. Empty if there is none, or if that change removed
+  // the counter. Many commands in a row often change the same counter, so this saves lookups.
   std::optional<Capture::Map::iterator> last_changed_;
   // The memory of removed counters, as elements extracted from the std::map. New counters reuse
   // these elements, which saves allocations if a counter is removed and created again and again. At

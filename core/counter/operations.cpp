@@ -17,8 +17,8 @@ namespace {
 constexpr uint64_t kHasLower = 1;
 constexpr uint64_t kHasUpper = 2;
 constexpr uint64_t kWantsNameHash = 4;
-// This bit says that an encoded answer contains the hash of the counter's name. It is stored in the
-// first number of the answer, together with the error code (CounterAnswer::Error).
+// An encoded answer begins with a number that contains the error code (CounterAnswer::Error). This
+// bit is set in that number if the answer also contains the hash of the counter's name.
 constexpr uint64_t kHasNameHash = 4;
 
 constexpr size_t kWordBytes = 8;

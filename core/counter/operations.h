@@ -34,12 +34,13 @@ struct Increment {
   std::optional<int64_t> lower = {};
   std::optional<int64_t> upper = {};
   // True: the answer also contains a hash of the counter's name (CounterAnswer::name_hash). A
-  // client that fetches the answer later can then check that it is about the right counter.
+  // client can later ask for this answer again by the request's number. If the client mixes up its
+  // numbers, the hash reveals that the answer is about another counter.
   bool wants_name_hash = false;
 };
 
-// Returns the command for a single increment. It is allocated with Bytes::passing(), which is meant
-// for short-lived data.
+// Returns the command for a single increment. Do not keep the result for long: it shares a memory
+// block with other short-lived data, and keeps this whole block in memory.
 Bytes increment_command(const Increment& increment);
 // Appends an operation to `command`. A command consists of one or more operations, one after the
 // other.
@@ -84,9 +85,8 @@ struct CounterAnswer {
   Error error = Error::kNone;
   // The value of the counter. 0 if there was an error.
   int64_t value = 0;
-  // A hash of the counter's name, or 0 unless Increment::wants_name_hash was set. A client that
-  // asks for the result of an earlier request can use the hash to check that this request was for
-  // the expected counter.
+  // A hash of the counter's name if Increment::wants_name_hash was set, and otherwise 0. The hash
+  // lets a client check that this answer is about the counter that the client expects.
   uint32_t name_hash = 0;
 
   friend bool operator==(const CounterAnswer&, const CounterAnswer&) = default;

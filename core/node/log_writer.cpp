@@ -37,9 +37,10 @@ void LogWriter::persist(Output& output, Time now) {
   }
   if (!output.persist.empty()) owed_.merge(output.persist);
   owed_number_ = output.persist_number;
-  // Never start a write while another is in progress. Normally, start none if there is nothing to
-  // write. The exception is an idle node, which makes one last write without data. If recovery
-  // later finds this write on disk, it knows that all earlier writes were complete.
+  // Start a write only if no other is in progress, and only if there is something to write. As an
+  // exception, an idle node makes one last write without data. Each write begins only after the
+  // previous one is durable. So if recovery finds the empty write on disk, it knows that all
+  // earlier writes were complete.
   if (is_writing() || (owed_.empty() && now < seal_due_at())) return;
   const Log& log = node_.raft->log();
   write_.hard_state.reset();

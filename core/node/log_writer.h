@@ -28,24 +28,23 @@ class LogWriter {
   // Returns true while a write is under way.
   bool is_writing() const { return phase_ == Phase::kWriting; }
 
-  // Tells Raft that a write has become durable, and sends the messages that had to wait for this
-  // write. Returns false if there is no new durable write to report. Call this before each
-  // Raft::step().
+  // Checks whether a write has become durable since the last call. If so, tells Raft, sends the
+  // messages that had to wait for this write, and returns true. Call this before each Raft::step().
   bool report_synced(Time now);
   // Takes over the data that Raft wants written to disk, and the messages that must wait until this
   // data is durable. Begins a write if there is something to write and no other write is under way.
   // Call this with the output of each Raft::step().
   void persist(Output& output, Time now);
 
-  // Raft numbers its write requests (see Output::persist_number). Returns the number up to which
-  // all of them are on disk.
+  // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
+  // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_number() const { return durable_number_; }
-  // Returns the time at which persist() must be called to add an empty write to an idle log, or
-  // kNever.
+  // Returns the time at which persist() must be called to add an empty write to an idle log.
+  // Returns kNever if no empty write is needed.
   //
-  // A write begins only after the previous one is complete. So if recovery finds the empty write,
-  // it knows that the last real write was completed. Otherwise, it could mistake damage to that
-  // write for a harmless interruption by a crash.
+  // After a restart, broken data at the end of the log looks like a write that a crash has
+  // interrupted, which is harmless. But a write begins only after the previous one is complete. So
+  // if an empty write follows the broken data, the node knows that the disk has damaged the data.
   Time seal_due_at() const;
 
  private:
@@ -58,8 +57,8 @@ class LogWriter {
     // The storage has failed. This phase never ends.
     kFailed,
   };
-  // A message that depends on this node's term or vote, and so must not be sent until these are on
-  // disk. It waits until durable_number() has reached `number`.
+  // A message that reveals this node's term or vote, and so must wait until these are on disk. Raft
+  // numbers its write requests, and `number` says which request must be on disk first.
   struct SendAfter {
     uint64_t number;
     Envelope envelope;
@@ -70,21 +69,21 @@ class LogWriter {
   // The content of the current write. This is not a local variable, so that its memory can be
   // reused for the next write.
   StorageWrite write_;
-  // The content of the next write: everything that Raft has asked this node to make durable, and
-  // that is not part of an earlier write.
+  // The content of the next write: everything that Raft has asked this node to make durable since
+  // the last write began.
   Output::Persist owed_;
   // Raft numbers its write requests 1, 2, 3 and so on (see Output::persist_number). This is the
-  // number that the newest request has got. Its data may not have been written yet.
+  // highest number so far. That request may still be waiting to be written (it is then "owed").
   uint64_t owed_number_ = 0;
-  // The number of Raft's newest write request that has been passed to the storage. Its data may not
-  // be on disk yet (see durable_number_).
+  // Raft's write requests up to and including this number have been passed to the storage. Their
+  // data may not be on disk yet (see durable_number_).
   uint64_t written_number_ = 0;
   // Raft numbers its write requests. All requests up to and including this number are on disk.
   uint64_t durable_number_ = 0;
   std::deque<SendAfter> send_after_;
   // True if the newest write contained data. If the log then stays idle, the node adds an empty
-  // write (see seal_due_at()). After a restart, this empty write proves that the data before it was
-  // written completely, and not cut short by a crash.
+  // write (see seal_due_at()). A write begins only after the previous one is complete. So after a
+  // restart, the empty write proves that no crash has cut short the data before it.
   bool seal_owed_ = false;
   // The time at which the last write became durable. The log has been idle since then.
   Time idle_since_;

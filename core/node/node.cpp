@@ -166,7 +166,8 @@ void Node::take_inbox() {
     } else if (auto* response = std::get_if<ClientResponse>(&envelope.message)) {
       requests_.on_leader_answer(envelope.from, *response);
     } else if (!is_client(envelope.from) && can_apply_entries(envelope)) {
-      // Fill in the input in its final place, because moving a Message is slow.
+      // Construct the input directly in the vector. This saves moving the Message a second time,
+      // which is slow.
       auto& received = std::get<Received>(parts_.inputs.emplace_back(std::in_place_type<Received>));
       received.from = node_of(envelope.from);
       received.message = std::move(envelope.message);
@@ -176,8 +177,9 @@ void Node::take_inbox() {
   requests_.propose_commands();
 }
 
-// Returns false if a message contains a log entry that this node cannot apply. Such an entry comes
-// from a newer release or from an attacker. If it were committed, every node would stop.
+// Returns true unless the message contains a log entry that this node cannot apply. Such an entry
+// comes from a newer release or from an attacker. A node must not skip a committed entry, so
+// committing this one would force every node to stop.
 bool Node::can_apply_entries(const Envelope& envelope) {
   const auto* append = std::get_if<AppendRequest>(&envelope.message);
   if (append == nullptr) return true;

@@ -121,8 +121,8 @@ class Node final : public StorageClient {
   void wake();
 
   // Returns true while the node takes part in its group. Returns false before start(), after a
-  // start that has failed, and after a failure of the storage. The node then sends nothing and
-  // answers nobody.
+  // failed start, and after a failure of the storage. In all three cases, the node sends nothing
+  // and answers nobody.
   bool running() const { return parts_.raft.has_value() && !log_writer_.has_failed(); }
   // Returns a message that says why the node has stopped, or what was wrong with its stored data
   // when it started. Empty if there was no problem.
@@ -137,8 +137,8 @@ class Node final : public StorageClient {
   // of its Raft::step(), and last_notes() returns its trace events, in order.
   const Output& last_output() const { return output_; }
   const std::vector<Note>& last_notes() const { return parts_.notes; }
-  // Returns N if Raft's write requests up to number N are all on disk. Raft numbers these requests
-  // in Output::persist_number.
+  // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
+  // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_number() const { return log_writer_.durable_number(); }
   // Returns the number of client requests that wait for an answer.
   size_t waiting_count() const { return requests_.waiting_count(); }
@@ -166,8 +166,8 @@ class Node final : public StorageClient {
   std::vector<Envelope> inbox_;
   // The output of the last Raft step.
   Output output_;
-  // The node to which leadership must be handed over in the next wake(). There is no value if
-  // nobody has asked for a transfer.
+  // The node to which this leader was asked to hand leadership over. Empty if nobody has asked, or
+  // if the request was already passed on to Raft.
   std::optional<NodeId> transfer_requested_;
   // The new list of the group's members, if somebody has asked for a change since the last wake().
   // Otherwise there is no value.
@@ -176,8 +176,8 @@ class Node final : public StorageClient {
   // handles them and clears the list.
   std::vector<NodeId> gone_;
   uint64_t applied_count_ = 0;
-  // The time since which this follower has postponed applying committed entries, so that it can
-  // acknowledge new entries first (see puts_off_apply()). kNever: it is not postponing anything.
+  // A follower may postpone applying committed entries, so that it can acknowledge new entries
+  // first (see puts_off_apply()). This is when the current delay began, or kNever if there is none.
   Time apply_put_off_at_ = kNever;
 
   LeaderListener* leader_listener_ = nullptr;

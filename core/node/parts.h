@@ -34,8 +34,8 @@ struct NodeParts {
   std::string message = {};
   // The time at which the current call of Node::wake() began.
   Time now = {};
-  // What has happened since the last Raft step. The next step processes these inputs in their
-  // order.
+  // The events that the next call of Raft::step() will process, such as received messages and
+  // completed writes. Raft processes them in this order.
   std::vector<Input> inputs = {};
   // All trace events of the current wake-up.
   std::vector<Note> notes = {};

@@ -13,9 +13,9 @@ namespace {
 // bytes together, the entry is full, and the next command begins a new one.
 constexpr size_t kEntryBytes = 16 << 10;
 
-// A read normally makes the node check that its state is up to date. If no read arrives for this
-// many election timeouts, the node makes the check without a read. So it can still tell clients how
-// old its state may be (see ask_for_read_index()).
+// On a read, a node checks with the leader that its state is up to date. If no read arrives for
+// this many election timeouts, the node checks anyway. If it later loses the leader, it can tell
+// clients "my state was up to date at the last check" (see ask_for_read_index()).
 constexpr int kUpToDateTimeouts = 10;
 
 // After this many election timeouts without a leader, a node refuses requests with the reason
@@ -62,10 +62,10 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       return;
     }
   }
-  // If the table of idempotency keys is full, a follower refuses the request itself. This lets it
-  // promise the client that the command was not applied. It could not promise this after
-  // forwarding: the request might reach the leader twice, and be refused once but applied the other
-  // time.
+  // If the table of idempotency keys is full, a follower refuses the request instead of forwarding
+  // it. The leader never sees the request, so the client can be sure that it was not applied. A
+  // refusal by the leader would not prove this: the network can duplicate a forwarded request, and
+  // the leader might refuse one copy but apply the other.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
@@ -118,18 +118,20 @@ std::string Requests::command_error(std::string_view command) const {
 // Returns how many more records, such as counters, the state machine may create. The limit is
 // record_count_max.
 //
-// The leader also counts the records of commands that it has accepted but not yet applied. A
-// follower can only estimate the result, because its state may be out of date.
+// Commands that the leader has accepted but not yet applied may create records too. The leader
+// treats these records as if they already existed. A follower can only estimate the result, because
+// its state may be out of date.
 uint64_t Requests::room_for_records() const {
   const uint64_t used = node_.state.machine().record_count() + awaited_record_count_;
   return node_.config.record_count_max - std::min(node_.config.record_count_max, used);
 }
 
-// Tries to answer a follower's request for a read index at once. Returns true if it has answered.
+// Before a follower answers a read, it asks the leader how far it must apply the log (the read
+// index). This function tries to answer that request at once, and returns true on success.
 //
-// Normally, a leader must first ask a quorum whether it still leads. In a group of three, it need
-// not ask: the request shows that the follower still accepts it, and the two nodes together are a
-// quorum (see Raft::read_index_for()).
+// Normally, the leader must first have a quorum confirm that it still leads. A group of three can
+// skip this step: the request shows that the follower still accepts the leader, and the two nodes
+// together are a quorum (see Raft::read_index_for()).
 bool Requests::answer_follower(Endpoint from, const ClientRequest& request) {
   const auto* question = std::get_if<ReadIndexRequest>(&request.operation);
   if (question == nullptr || is_client(from)) return false;
@@ -167,8 +169,9 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
 // Asks the leader how much of the log this node must apply before it may answer reads (the read
 // index). One request serves all reads that have arrived since the last call.
 //
-// The node also asks now and then when no reads are waiting, to learn that its data is up to date.
-// If it later loses contact with the leader, it can thus tell clients how old its data may be.
+// The node also asks now and then when no reads are waiting. Once it has applied the log up to the
+// read index, it has everything that was committed when it asked. If it later loses contact with
+// the leader, it can tell clients that its data was up to date at that time.
 void Requests::ask_for_read_index() {
   const Raft& raft = *node_.raft;
   if (node_.now >= ask_at_ && raft.leader() != kNoNode) {
@@ -180,9 +183,9 @@ void Requests::ask_for_read_index() {
     node_.inputs.emplace_back(ReadRequest{context});
     return;
   }
-  // The request carries this node's term, which the leader takes as a promise that this node has
-  // not voted in any later term. The node cannot be sure of this if the term is not on disk yet, or
-  // if its log is damaged. It then sends 0 instead.
+  // Send the leader this node's term, as a promise that this node has not voted in any later term.
+  // The promise helps the leader to confirm that it still leads. Send 0 instead if this node may
+  // have forgotten a vote, because its log is damaged, or if its term is not on disk yet.
   const bool promises = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest question;
   question.request_id = context;
@@ -193,8 +196,9 @@ void Requests::ask_for_read_index() {
 
 void Requests::add_write(Endpoint client, const ClientRequest& request,
                          uint64_t added_record_count) {
-  // A command that opens a session needs a log entry of its own, because the index of that entry
-  // becomes the number of the session. So first propose the commands that are already waiting.
+  // Waiting commands normally share one log entry. But a command that opens a session needs its own
+  // entry, because the index of that entry becomes the number of the session. So first propose the
+  // commands that are already waiting.
   const bool opens = std::holds_alternative<OpenSessionRequest>(request.operation);
   if (opens) propose_commands();
   if (command_count_ == 0) commands_context_ = next_context_++;
@@ -242,8 +246,8 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   ClientResponse relayed = response;
   relayed.request_id = forward->request_id;
   // The network can deliver a forwarded request twice, and the leader may refuse one copy but
-  // execute the other. A refusal therefore does not always prove that the command had no effect
-  // (see refuses_one_copy()). In such cases, tell the client that the outcome is unknown.
+  // execute the other. So if the leader's refusal may hold for only one copy, tell the client that
+  // the outcome is unknown. For example, the session may have expired between the two copies.
   const bool of_this_copy =
       relayed.outcome == Outcome::kNotApplied ||
       (relayed.outcome == Outcome::kRejected && refuses_one_copy(relayed.reason));
@@ -255,8 +259,8 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
 // Handles the leader's answer to ask_for_read_index(). The answer is a log index. This node must
 // apply the log up to this index before it answers the waiting reads.
 //
-// Older reads that still have no index get this one too, for example if the request for them was
-// lost. This is safe, because a read may use any index that the leader chose after the read
+// Older reads may still have no index, for example because an earlier answer was lost. They get the
+// same index. This is safe, because a read may use any index that the leader chose after the read
 // arrived.
 void Requests::on_read_index(const ClientResponse& response) {
   const auto [first, end] = find_context(reads_, response.request_id);
@@ -273,8 +277,9 @@ void Requests::on_read_index(const ClientResponse& response) {
     read->index = response.index;
     read->by_lease = response.by_lease;
     if (read->query || read->client == kNobody) continue;
-    // This client has no query. It only asks how far the log must be applied before a read. So send
-    // it that index now, without waiting until this node has applied the log that far.
+    // This client wants only the read index, and no data. It runs inside this node (for example,
+    // the Redis front end), and will read the state machine itself. So send it the index now,
+    // without waiting until this node has applied the log that far.
     answer(read->client, read->request_id, {.index = response.index});
     read->client = kNobody;
   }
@@ -282,8 +287,7 @@ void Requests::on_read_index(const ClientResponse& response) {
   node_.inputs.emplace_back(Committed{response.index, response.term});
 }
 
-// Returns the first waiting read for which the leader has not yet said how far the log must be
-// applied.
+// Returns the first waiting read that has not yet got its read index from the leader.
 std::deque<Requests::WaitingRead>::iterator Requests::first_without_index() {
   return std::partition_point(reads_.begin(), reads_.end(),
                               [](const WaitingRead& read) { return read.index != LogIndex(0); });

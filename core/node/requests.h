@@ -35,8 +35,8 @@ class Requests {
   // ---- Before a Raft step
 
   // Handles a new ClientRequest: accepts it, forwards it to the leader, or refuses it.
-  // `followers_full` is true if so many disks in the group are full that no quorum can store a new
-  // command (see Raft::lacks_room()).
+  // `followers_full` is true if too few voters have free disk space to commit a new command. The
+  // leader counts as one of these voters (see Raft::lacks_room()).
   void admit(Envelope&& envelope, bool followers_full);
   // Proposes all commands that have arrived since the last call, together in a single log entry.
   // This saves work, because replicating an entry costs more than executing a typical command.
@@ -71,15 +71,16 @@ class Requests {
   // Returns the number of client requests that wait for an answer.
   size_t waiting_count() const { return writes_.size() + reads_.size() + forwards_.size(); }
   bool are_waiting() const { return !writes_.empty() || !reads_.empty() || !forwards_.empty(); }
-  // Returns true if a client cannot be answered until this node has applied more entries.
+  // Returns true if at least one read is waiting for this node to apply more log entries.
   bool waits_for_apply() const { return apply_wanted_ > node_.state.applied_index(); }
   // Returns how many commands of clients this node has appended to the log since it was started.
   // Only a leader appends commands.
   uint64_t proposed_count() const { return proposed_count_; }
 
  private:
-  // A write whose client is waiting for the answer. Writes that share a log entry have the same
-  // `context` and the same deadline, and are always answered together.
+  // A write whose client is waiting for the answer. Writes that arrive together can be packed into
+  // one log entry. They then have the same id (`context`) and the same deadline, and are always
+  // answered together.
   struct WaitingWrite {
     uint64_t context;
     Endpoint client;
@@ -88,17 +89,17 @@ class Requests {
     // The index of the log entry that contains the write, or 0 if Raft has not appended the write
     // to the log yet.
     LogIndex index;
-    // The largest number of new records, for example counters, that this write can create in the
-    // state machine.
+    // Applying the client's command adds at most this many records to the state machine. A record
+    // is one item of data, such as a counter.
     uint64_t added_record_count;
   };
-  // A dummy client address for reads that the node starts itself, and whose answers are sent to
-  // nobody. The node uses such reads to check that its state is up to date (see
-  // ask_for_read_index()).
+  // A dummy client address for reads that the node starts itself. Such a read returns no data. But
+  // like any read, it completes only when the node has caught up with the leader. So the node
+  // learns that its state is up to date (see ask_for_read_index()).
   static constexpr Endpoint kNobody{0};
   // A read that cannot be answered yet. First, the node finds out how much of the log the answer
-  // must include (the read index). Then it waits until it has applied that much. Reads that arrive
-  // in the same step share a read index, and have the same `context`.
+  // must include (the read index). Then it waits until it has applied that much. The node asks only
+  // once for all reads that arrive together, and `context` is the id of that question.
   struct WaitingRead {
     uint64_t context = 0;
     Endpoint client;
@@ -111,8 +112,8 @@ class Requests {
     // True if the leader relied on its lease for this read, instead of asking a quorum to confirm
     // that it still leads (see ClientResponse::by_lease).
     bool by_lease = false;
-    // The client's query. Empty if the client has asked only how far the log must be applied before
-    // a read is up to date (ReadIndexRequest).
+    // The client's query. Empty if the client wants no data, but only the read index (see `index`
+    // above).
     std::optional<QueryRequest> query;
   };
   // A command that this node has forwarded to the leader. It has two request ids: `request_id` is
@@ -156,29 +157,29 @@ class Requests {
   uint64_t command_count_ = 0;
   uint64_t proposed_count_ = 0;
 
-  // The id (`context`) for the next request that must wait for a result, either from this node's
-  // Raft or from the leader. The result carries the same id, so that this node can find the request
-  // again. The ids only increase, which keeps the queues of waiting requests sorted.
+  // The next unused id for a waiting request. The node attaches such an id, called `context`, to
+  // each request that it passes to Raft or sends to the leader. The result carries the same id, so
+  // the node can find the request again. The ids only increase, which keeps the queues sorted.
   //
   // After a restart, the ids begin at a new random value, so that late answers to old requests do
   // not match new ones.
   uint64_t next_context_;
   std::deque<WaitingWrite> writes_;
-  // An upper estimate of how many new records, such as counters, the writes that wait in writes_
-  // will create. When the node checks the limit record_count_max, it counts these records as if
-  // they already existed. Otherwise, many writes that arrive together could exceed the limit.
+  // The waiting writes in writes_ will create at most this many new records, such as counters. When
+  // the node checks the limit record_count_max, it counts these records as if they already existed.
+  // Otherwise, many writes that arrive together could exceed the limit.
   uint64_t awaited_record_count_ = 0;
   // The reads that wait for an answer, oldest first. Each read first waits to learn its read index:
   // the last log entry that its answer must include. It then waits until this node has applied that
   // entry.
   std::deque<WaitingRead> reads_;
-  // The id shared by all reads that arrive in the same call of Node::wake(). The shared id lets the
-  // node check only once for all of them that it is up to date. 0: no read has arrived in this call
-  // yet.
+  // The id shared by all reads that arrive in the same call of Node::wake(). The node asks the
+  // leader only once for these reads, and uses the id to match the answer to all of them. 0: no
+  // read has arrived in this call yet.
   uint64_t new_reads_context_ = 0;
-  // The time of this node's next routine check with the leader that the node is up to date. The
-  // checks happen even if no client is reading, so that the node can later tell clients how old its
-  // data may be (see ask_for_read_index()).
+  // When this node will next ask the leader "am I up to date?", even if no client is reading. If
+  // the node later loses the leader, it can tell clients that its data was up to date at the last
+  // such check (see ask_for_read_index()).
   Time ask_at_ = Time::min();
   // This node's state is known to include everything that was committed before this time.
   // Time::min() if no such time is known yet. The node uses it to tell a client how far out of date
@@ -190,9 +191,9 @@ class Requests {
   NodeId leader_;
   // The time since which this node has known no leader. kNever: the node knows the leader.
   Time leaderless_since_ = kNever;
-  // Before a follower answers a read, the leader tells it up to which index it must apply the log.
-  // This is the highest such index that this node has received. Entries up to it should be applied
-  // at once, because clients are waiting.
+  // The highest read index that this follower has received from the leader. A read cannot be
+  // answered until the log is applied up to its read index. So the follower should apply the
+  // entries up to this index at once.
   LogIndex apply_wanted_;
 };
 

@@ -84,9 +84,9 @@ void Snapshots::drop() {
 Time Snapshots::deadline(Time now) const {
   if (is_reading_state()) return now;
   Time deadline = kNever;
-  // Wake up when it is time for the next snapshot. If that time has already passed, waking up would
-  // not help: something else is delaying the snapshot, such as an earlier one that is not finished.
-  // The snapshot is not forgotten, because every wake-up checks whether it can begin.
+  // Wake up when the next snapshot is due. If it is already overdue, set no timer: the snapshot is
+  // waiting for something else, such as the end of an earlier snapshot. That event will wake the
+  // node, and every wake-up checks whether the snapshot can begin.
   if (due_at_ > now) deadline = due_at_;
   if (node_.storage.is_full()) deadline = std::min(deadline, std::max(room_due_at_, now));
   return deadline;
@@ -95,8 +95,8 @@ Time Snapshots::deadline(Time now) const {
 // ---- Deleting old log entries
 
 // Tells Raft and the storage how much of the log they can delete after a new snapshot. Does nothing
-// until the snapshot is durable. Also does nothing while the snapshot is ahead of this node's
-// state, as one received from the leader can be.
+// until the snapshot is durable. If the snapshot came from the leader, this function also waits
+// until the state machine has caught up with the snapshot.
 void Snapshots::maybe_adopt() {
   const std::optional<SnapshotId>& held = node_.storage.snapshot();
   if (!held || held->last.index > node_.state.applied_index()) return;
@@ -106,9 +106,9 @@ void Snapshots::maybe_adopt() {
   node_.storage.compact(base);
 }
 
-// Returns the index of the last log entry that can be deleted, now that a snapshot includes the
-// entries up to `last`. The newest of these entries are kept, at most kept_log_bytes in total, so
-// that a follower that is only slightly behind does not need the whole snapshot.
+// Returns the index up to which the log should be deleted, now that a snapshot covers the entries
+// up to `last`. The result can be below `last`, because the node keeps up to kept_log_bytes of the
+// newest covered entries. A follower that is only slightly behind then needs no snapshot.
 LogIndex Snapshots::log_base_after(LogIndex last) const {
   const Log& log = node_.raft->log();
   LogIndex base = std::min(last, node_.raft->durable_index());
@@ -164,9 +164,10 @@ void Snapshots::maybe_begin(Time now) {
   if (applied < held) return;
   if (again) node_.note(NoteKind::snapshot_unreadable, kNoNode, held.value());
   if (!again && applied == held) return;
-  // Skip the snapshot if the node has already tried to take one at this index. The exception is a
-  // snapshot that should make room on a full disk (`for_room`). The last attempt may have failed
-  // for lack of space, and some space may have become free since then.
+  // Skip the snapshot if the node has already tried to take one at this index, unless:
+  // - `again`: the existing snapshot is unreadable and must be replaced.
+  // - `for_room`: the disk is full. The last attempt may have failed for lack of space, and some
+  //   space may have become free since then.
   if (!again && !for_room && applied <= tried_at_) return;
   tried_at_ = applied;
   node_.note(NoteKind::snapshot_begun, kNoNode, applied.value());
@@ -204,9 +205,9 @@ void Snapshots::on_read(const SnapshotId& id, uint64_t piece, const std::string&
       piece_reads_.begin(), piece_reads_.end(),
       [&](const PieceRead& read) { return read.request.id == id && read.request.piece == piece; });
   if (found == piece_reads_.end()) return;
-  // Empty `data` means that this piece of the snapshot could not be read from the disk. If this is
-  // the node's newest snapshot, the node must take another one, so that it has something to send to
-  // the follower.
+  // Empty `data` means that the piece could not be read from the disk. If the piece belongs to the
+  // newest snapshot, the node has nothing usable to send to the follower. It must then take a new
+  // snapshot.
   if (data.empty() && node_.storage.snapshot() == id) unreadable_ = true;
   if (!data.empty()) {
     found->request.data = Bytes(data);
@@ -229,9 +230,9 @@ void Snapshots::handle_pieces(Output& output) {
 void Snapshots::receive_piece(SnapshotRequest&& request) {
   // If the disk is full, ignore this piece of the snapshot. The leader will send it again.
   if (node_.storage.is_full()) return;
-  // Ignore this piece of a snapshot if the node has already committed all entries that the snapshot
-  // covers. Raft checked this when the piece arrived, but may have installed a newer snapshot since
-  // then.
+  // Ignore this piece if the node has already committed all entries that its snapshot covers.
+  // Raft::step() has made the same check, but a newer snapshot may have been installed later in the
+  // same call.
   if (request.id.last.index <= node_.raft->commit_index()) return;
   // Ignore the piece if this node is not waiting for one: either it is still storing the previous
   // piece, or it already has them all. It asks the leader for the next piece when it is ready.

@@ -73,7 +73,8 @@ class Snapshots {
     kWriting,
     // The storage has all pieces, and completes the snapshot.
     kFinishing,
-    // The leader's snapshot is durable, and Raft installs it in its next step.
+    // This follower has stored the leader's snapshot durably. The next call of Raft::step() will
+    // install it.
     kInstalling,
   };
   // A snapshot that is arriving from the leader.
@@ -84,11 +85,11 @@ class Snapshots {
     // The number of the piece that this node needs next.
     uint64_t next_piece = 0;
     // The hash of all pieces of the snapshot that have arrived so far. After the last piece, it
-    // must equal the hash that the leader has announced in the field `id`.
+    // must equal `id.hash`, which is the leader's hash of the whole snapshot.
     uint64_t hash = 0;
-    // These three fields are copied from the leader's latest message with a piece of the snapshot.
-    // This node repeats them in its reply, so that the leader knows which message is being
-    // answered.
+    // The leader sends each piece of the snapshot in a separate message. These three fields are
+    // copied from the latest one. This node repeats them in its reply, so that the leader knows
+    // which message is being answered.
     Term term;
     uint64_t round = 0;
     Time sent_at;
@@ -123,14 +124,14 @@ class Snapshots {
   NodeParts& node_;
 
   Phase phase_ = Phase::kNone;
-  // The result of the storage's last write_piece() or finish_snapshot(): true if it has succeeded.
-  // Empty until the result arrives, and again after advance() has handled it.
+  // The result of the storage's last write_piece() or finish_snapshot(), until this class has
+  // handled it. True: success. False: failure. Empty: no result is waiting to be handled.
   std::optional<bool> written_;
   // Reads this node's state, piece by piece, while the node takes a snapshot. Empty when there is
   // nothing left to read.
   std::optional<SnapshotReader> reader_;
-  // The piece of this node's state that reader_ has produced last. Keeping it in a member lets the
-  // next piece reuse its memory.
+  // The buffer for the current piece of a snapshot that this node takes of its own state. It is a
+  // member so that each piece can reuse the memory of the previous one.
   std::string own_piece_;
   std::optional<Incoming> incoming_;
   std::deque<PieceRead> piece_reads_;  // oldest first; reads usually complete in this order
@@ -141,9 +142,10 @@ class Snapshots {
   bool unreadable_ = false;
   // The total size of the data in all entries that were applied since the last snapshot began.
   uint64_t applied_bytes_ = 0;
-  // The applied index at which the node began its last snapshot. Another snapshot at this index
-  // would have the same content, so the node takes one only if the disk is full or the last
-  // snapshot is unreadable.
+  // The applied index at which the node began its last snapshot. The node normally takes no second
+  // snapshot at the same index, because the content would be the same. It does so only if the first
+  // one is unreadable, or if the first one failed and the node needs a snapshot to free a full
+  // disk.
   LogIndex tried_at_;
   Time due_at_ = kNever;
 

@@ -58,8 +58,8 @@ struct Recovered {
   // The log entries that were read from the disk at start-up. Their indexes are consecutive, and
   // begin at base.index + 1.
   std::vector<Entry> entries;
-  // The newest snapshot, if there is one. It covers at least the entries that compaction has
-  // removed from the log, which end at `base`.
+  // The newest snapshot, if there is one. It covers the log at least up to `base`, so it includes
+  // every entry that compaction has removed.
   std::optional<SnapshotId> snapshot;
   // The pieces of this snapshot, in their order.
   std::vector<std::string> pieces;
@@ -80,16 +80,16 @@ struct StorageWrite {
   // replace all stored entries from 7 on. Even after a crash during the write, the log never
   // contains new entries followed by leftover old ones.
   std::vector<Entry> entries;
-  // If a snapshot from the leader replaces the log, this is the last entry that the snapshot
-  // covers. The storage then deletes all stored entries, and begins a new log after this entry. The
-  // snapshot must already be durable.
+  // If this is set, the storage resets the log: it deletes all stored entries, and begins a new log
+  // after the entry given here. This happens when a snapshot from the leader replaces the log. The
+  // value is the snapshot's last entry, and the snapshot must already be durable.
   std::optional<EntryMark> reset = {};
   // If true, this write records that the node's damaged log has been fully repaired. After a
   // restart, the storage then reports the log as undamaged (kWhole).
   bool whole = false;
 };
 
-// Receives the results of the calls that a Storage completes later. Node implements it.
+// Receives the results of a Storage's asynchronous operations. Node implements this interface.
 class StorageClient {
  public:
   virtual ~StorageClient() = default;
@@ -130,7 +130,7 @@ class Storage {
 
   // Begins a new snapshot that covers the log up to the entry `last`. If the previous snapshot is
   // unfinished, the storage drops it, and does not call on_snapshot_written() for it any more.
-  // REQUIRES: `last` is not before the last entry that snapshot() covers.
+  // REQUIRES: the new snapshot covers at least as much of the log as snapshot() does.
   virtual void begin_snapshot(const EntryMark& last) = 0;
   // write_piece() adds a piece to the snapshot. finish_snapshot() must be called after the last
   // piece. When one of these calls is complete, the storage calls

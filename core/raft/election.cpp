@@ -96,9 +96,10 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
         0);
   }
-  // Ignore the request if the candidate's term is implausibly high. Otherwise, a forged message
-  // could raise the term to its maximum, and no further election would be possible. A pre-vote
-  // request contains the candidate's next term, so subtract 1 to get its current term.
+  // Ignore the request if the candidate's current term is implausibly high. Otherwise, a forged
+  // message could raise the term to its maximum, and no further election would be possible.
+  //
+  // In a pre-vote, the candidate has not entered request.term yet. Its current term is one lower.
   if (!is_in_reach(from, pre_vote ? request.term - 1 : request.term)) return;
   if (!pre_vote && request.term > term()) {
     note(NoteKind::higher_term_seen, from, request.term.value(), term().value());
@@ -167,9 +168,9 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
     return;
   }
   note(NoteKind::transfer_received, from);
-  // The leader is handing over to this node. A new leader normally cannot commit until the leases
-  // of earlier leaders have ended, because they may still answer reads. Here, there is no need to
-  // wait: the old leader has given up its own lease, and has already waited for all older ones.
+  // A leader may have a lease: the right to answer reads for a while without asking a quorum. So a
+  // new leader normally waits for all leases to end before it commits. This node need not wait. The
+  // leader that hands over has given up its lease, and the leases of its predecessors have ended.
   leases_end_at_ = Time::min();
   start_election(/*transfer=*/true);
 }

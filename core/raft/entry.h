@@ -25,8 +25,8 @@ enum class EntryType : uint8_t {
 struct Entry {
   LogIndex index;
   Term term;
-  // The time that the leader has written into the entry. It is never lower than in the previous
-  // entry.
+  // The time at which the leader appended the entry. This is not wall-clock time: each new leader
+  // counts on from the time in its last entry. So the time never decreases from entry to entry.
   LogTime log_time;
   EntryType type = EntryType::kNoop;
   Bytes data;

@@ -36,9 +36,9 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
   expect_lease(request.lease);
   hear_of_repair(from, request);
   const LogIndex prev = request.prev_log_index;
-  // True if all entries in the request are so old that this node's log compaction has already
-  // removed them. There is then no need to compare the logs: compaction removes only committed
-  // entries, and these are the same on all nodes.
+  // True if this node's log compaction has already removed the entry `prev`. (The request then has
+  // no entries left, because skip_compacted() has dropped them.) There is no need to compare the
+  // logs: compaction removes only committed entries, and these are the same on all nodes.
   const bool compacted = prev < log_.base_index();
   if (!compacted && (prev > log_.last_index() || log_.term_at(prev) != request.prev_log_term)) {
     refuse_append(from, request);
@@ -70,10 +70,10 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
 // Answers a message from a leader whose term is over. The answer contains the newer term, so that
 // the old leader steps down.
 //
-// Other answers repeat the request's `round` and `sent_at`, which a leader takes as proof that this
-// node follows it. This answer leaves them out, because the old leader may be re-elected before the
-// answer arrives, and would take them as proof for its new term. It could then answer reads without
-// the support of a quorum.
+// An answer normally repeats two fields of the request, `round` and `sent_at`. They tell the leader
+// "this node still followed you when you sent that request". This answer leaves them out, because
+// the old leader may be re-elected before the answer arrives. It would then wrongly count this node
+// as a supporter, and could answer reads without a real quorum.
 void Raft::refuse_stale_term(NodeId from, Term stale) {
   note(NoteKind::append_refused_stale_term, from, stale.value(), term().value());
   send_durable(from, AppendReply{.term = term(),
@@ -102,9 +102,9 @@ bool Raft::can_lead(NodeId from, Term term) {
 }
 
 // Makes this node ignore the leader `from` for a while, because it has sent a message that no
-// honest leader would send. If that leader's log is forged, it may never be able to commit
-// anything, and would block the group. When its followers ignore it, it has to step down, and
-// another node can be elected.
+// honest leader would send. Such a message suggests that the leader's log contains forged entries.
+// The leader may then never be able to commit anything, and would block the group. A leader that
+// its followers ignore has to step down, so another node can be elected.
 void Raft::distrust(NodeId from) {
   distrusted_ = from;
   distrusted_until_ = now_ + kDistrustTimeouts * config_.election_timeout_min;
@@ -135,8 +135,8 @@ bool Raft::is_possible(const AppendRequest& request) const {
 bool Raft::can_change_members(const AppendRequest& request) const {
   const auto is_change = [](const Entry& entry) { return entry.type == EntryType::kMembers; };
   if (std::none_of(request.entries.begin(), request.entries.end(), is_change)) return true;
-  // The log index of the newest membership change that is committed. Changes up to this index are
-  // known to be genuine, so only later ones need to be checked for forgery.
+  // The log index of the newest membership change that is committed. Committed changes are trusted.
+  // Only later changes must be checked, because an attacker could have made them up.
   const LogIndex settled = members_at_.front().index;
   Members before;
   for (const MembersAt& each : members_at_) {
@@ -182,11 +182,11 @@ void Raft::skip_compacted(AppendRequest& request) const {
   if (request.prev_log_index == base) request.prev_log_term = log_.term_at(base);
 }
 
-// Called when this node's disk is full. Removes the new entries from `request`, because there is no
-// room to store them.
+// Called when this node's disk is full. Cuts the new entries off `request`, so that they are left
+// out of the log. There is no room to store them.
 //
-// A new leader's no-op entry is still accepted, because the leader cannot commit anything or answer
-// reads without it. The storage reserves space for such entries.
+// The exception is the empty (no-op) entry with which each leader begins its term. The leader
+// cannot commit anything or answer reads without this entry, so the storage reserves space for it.
 void Raft::leave_new_entries(NodeId from, AppendRequest& request) {
   const auto is_new = [&](const Entry& entry) {
     return entry.index > log_.last_index() || log_.term_at(entry.index) != entry.term;
@@ -202,8 +202,8 @@ void Raft::leave_new_entries(NodeId from, AppendRequest& request) {
 
 // Appends the entries of `request` to the log, and returns true if the log has changed.
 //
-// Entries that the log already has are skipped. Overwriting them would also delete all later
-// entries, which this node may already have acknowledged.
+// Entries that the log already has are skipped. Replacing an entry means truncating the log at its
+// index. That would also delete all later entries, which this node may already have acknowledged.
 bool Raft::append_entries(AppendRequest& request) {
   bool changed = false;
   for (Entry& entry : request.entries) {
@@ -254,28 +254,29 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
 
 // Returns true if this node may acknowledge entries now. It must wait in two cases:
 // - The current term is not on disk yet.
-// - A snapshot has replaced the log in memory, but not yet on disk. If the node crashed now and the
-//   snapshot file were damaged, it would restart from the old log. It would not notice that it has
-//   lost entries that it had acknowledged.
+// - A snapshot has replaced the log in memory, but the old log is still on disk. Only the snapshot
+//   file then holds the new entries. If that file were damaged and the node restarted, the node
+//   would find an intact old log. So it would not notice that it had lost acknowledged entries.
 bool Raft::may_acknowledge() const {
   const auto is_reset = [](const Persisting& write) { return write.reset; };
   return durable_hard_state_.term == term() && !persist_owed_.reset &&
          std::none_of(persisting_.begin(), persisting_.end(), is_reset);
 }
 
-// Tells the leader that its log and this node's log match up to the index `verified`. If `request`
-// contains entries, the answer is delayed until they are on disk.
-//
-// A heartbeat contains no entries and is answered at once (if may_acknowledge() allows it), so that
-// a node with a slow disk does not seem dead. That answer confirms only the entries that are
-// already on disk.
+// Tells the leader how far this node has the leader's log on disk. The two logs are known to match
+// up to the index `verified`.
+// - If `request` contains entries, the answer waits until they are on disk.
+// - A heartbeat is answered without waiting for entries, so that a node with a slow disk does not
+//   seem dead. The answer may then name a lower index than `verified`.
+// Both kinds of answer also wait in the two cases listed at may_acknowledge() above.
 void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
   const bool may_answer = may_acknowledge();
   if (durable_index_ < verified || !may_answer) {
-    // The answer must wait for the disk. A single acknowledgement will later answer all waiting
-    // appends. It must repeat the heartbeat round and the sending time of the newest one, so
-    // remember only the highest values. Values from different leaders are never mixed, because a
-    // new term resets acknowledge_owed_.
+    // The answer must wait for the disk, so record that this node owes the leader an answer. One
+    // answer will later cover all waiting requests. It must repeat the fields `round` and `sent_at`
+    // of the newest request, so keep the highest values.
+    //
+    // Values from different leaders are never mixed, because a new term cancels the owed answer.
     owed_round_ = acknowledge_owed_ ? std::max(owed_round_, request.round) : request.round;
     owed_sent_at_ = acknowledge_owed_ ? std::max(owed_sent_at_, request.sent_at) : request.sent_at;
     acknowledge_owed_ = true;
@@ -304,9 +305,8 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // If this node is repairing its damaged log, stores `request.repair_index`. With this index, the
 // leader says how far the log must be restored.
 //
-// The log may have been damaged before, so a delayed request may belong to an earlier repair. Its
-// index is then ignored. It could be too low, because the node may have lost more entries since
-// that repair.
+// Each repair has an id (repair_). A delayed request with the id of an earlier repair is ignored.
+// The node may have lost more entries since then, so the old index could be too low.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
@@ -383,8 +383,9 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
   }
   const bool is_held = log_.holds(last) && durable_index_ >= last.index;
   if (!is_held && is_leader()) {
-    // This node leads, but lacks committed entries that the snapshot covers. Honest nodes never
-    // elect such a leader, so somebody must have forged a message. Step down.
+    // This node is the leader, but the snapshot that it has received covers committed entries that
+    // are missing from its log. Honest nodes never elect a leader that lacks committed entries, so
+    // somebody must have forged a message. Step down.
     note(NoteKind::impossible_snapshot, kNoNode, last.index.value());
     become_follower(term(), kNoNode);
   }

@@ -228,9 +228,9 @@ void Raft::maybe_end_change() {
 
 // Updates the list of followers, so that it contains all current members except this node.
 //
-// A new follower may replace a node that had the same id and has lost its data. Late answers from
-// that node must not count for the new follower. So the leader ignores answers to messages that it
-// sent to this id before the time `loss_known_at`.
+// `loss_known_at` applies to newly added followers: the leader ignores their answers to messages
+// that it sent before this time. For example, node 3 loses its data, and is removed and then added
+// again. A late answer from the old node 3 must not count, because the new one lacks those entries.
 void Raft::update_followers(Time loss_known_at) {
   std::erase_if(leading_->followers,
                 [&](const Progress& each) { return members().find(each.id) == nullptr; });
@@ -306,18 +306,19 @@ void Raft::on_read_request(const ReadRequest& request) {
 bool Raft::has_lease() const {
   const EntryMark newest = log_.mark_at(commit_index_);
   if (newest.term != term() || leading_->lease_given_up) return false;
-  // Find out when the newest committed entry was appended, by this leader's clock. log_time_now()
-  // has converted that clock's time to the entry's timestamp, so convert it back.
+  // Compute when this leader appended the newest committed entry. Entry timestamps (log_time) and
+  // this node's clock run at the same speed, but show different values. At the election, they
+  // showed log_time_base and log_time_anchor. Use this pair to convert the timestamp to clock time.
   const uint64_t since_election = newest.log_time - leading_->log_time_base;
   const Time appended_at =
       leading_->log_time_anchor + Duration(static_cast<int64_t>(since_election));
   return now_ - appended_at < config_.lease / 2;
 }
 
-// Returns how much longer this leader or an earlier one may answer reads without asking a quorum.
-// The leader sends this duration to its followers. A follower that becomes leader waits this long
-// before it commits anything. Otherwise, the old leader could still answer reads with outdated
-// values.
+// While a leader has a lease, it may answer reads without asking a quorum. Returns the length of
+// this leader's lease, or the time left on an earlier leader's lease if that is longer. The leader
+// sends this duration to its followers. A follower that becomes leader waits this long before it
+// commits anything. Otherwise, an old leader could still answer reads with outdated values.
 Duration Raft::longest_lease() const {
   return leases_end_at_ > now_ ? std::max(config_.lease, leases_end_at_ - now_) : config_.lease;
 }
@@ -400,9 +401,9 @@ bool Raft::is_possible(const AppendReply& reply) const {
   return reply.match_index <= last && reply.conflict_index <= last && reply.prev_log_index <= last;
 }
 
-// Returns true if `reply` must be ignored because it may acknowledge entries that the follower has
-// since lost. The leader ignores all answers to messages that it sent before it learned of the
-// loss.
+// A follower can lose entries, for example through disk damage, and its old acknowledgements are
+// then no longer true. Returns true if `reply` answers a message that was sent before the leader
+// learned of such a loss. The leader must ignore such a reply.
 bool Raft::is_from_before_loss(Progress& progress, const AppendReply& reply) {
   if (reply.sent_at >= progress.loss_known_at) return false;
   note(NoteKind::reply_before_damage, progress.id);
@@ -445,9 +446,12 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
 // Sets repair_index for each follower with a damaged log. The follower must copy the leader's log
 // up to this index.
 //
-// An outdated leader could choose too low an index, so a quorum must first confirm that this node
-// still leads. If the follower has also forgotten its vote, it may have voted for a rival outside
-// that quorum. So all other voters must then confirm (see round_confirmed_by_all_except()).
+// The index must cover all committed entries. A leader that has been replaced may not know them
+// all, so a quorum must first confirm that this node still leads.
+//
+// If the follower has also forgotten its vote, it may have voted for a candidate that is still
+// collecting votes. Any voter could be that candidate, so all other voters must then confirm that
+// they follow this leader (see round_confirmed_by_all_except()).
 void Raft::confirm_repairs() {
   for (Progress& progress : leading_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
@@ -487,8 +491,8 @@ void Raft::on_append_success(Progress& progress, const AppendReply& reply) {
 }
 
 void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
-  // Ignore refusals while the follower is receiving a snapshot. They tell the leader nothing new:
-  // the follower lacks entries, so it refuses every heartbeat until it has installed the snapshot.
+  // A follower that is receiving a snapshot lacks entries, so it refuses every append, even a
+  // heartbeat. These refusals tell the leader nothing new, so ignore them.
   if (progress.state == Progress::State::kSnapshot) return;
   const bool lost = forget_acknowledged(progress, reply);
   const bool probe = progress.state == Progress::State::kProbe;
@@ -501,9 +505,10 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
     return;
   }
   LogIndex agree = log_.last_index_not_above(reply.conflict_index, reply.conflict_term);
-  // `agree` is the last index at which the two logs may match. If they differ even at base_index(),
-  // the last entry that the leader has deleted, only the snapshot can help the follower. Moving
-  // `agree` below base_index() makes replicate_to() send it.
+  // `agree` is the last index at which the two logs may match. The leader has deleted its entries
+  // up to base_index(), so it cannot search further back. If the logs differ even there, the
+  // follower needs the snapshot. In that case, move `agree` into the deleted part of the log:
+  // replicate_to() sends the snapshot whenever a follower needs a deleted entry.
   if (agree == log_.base_index() && log_.term_at(agree) > reply.conflict_term) agree = agree - 1;
   progress.state = Progress::State::kProbe;
   progress.probe_outstanding = false;
@@ -603,9 +608,8 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   }
   if (progress.state == Progress::State::kProbe) {
     // The leader is still searching for the last entry on which both logs agree. It sends one
-    // append and waits for the answer. Meanwhile, it repeats that append as its heartbeat, but
-    // without the entries. The follower may be down, and sending them again and again would then be
-    // a waste.
+    // append with entries, and waits for the answer. Until then, it sends only empty heartbeats for
+    // the same log position. The follower may be down, so resending the entries could be a waste.
     if (!progress.probe_outstanding || heartbeat_due) {
       send_append(progress, progress.next_index - 1, !progress.probe_outstanding);
       progress.probe_outstanding = true;
@@ -627,10 +631,10 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   if (!heartbeat_due) return;
   // Send a heartbeat. It has no entries, so the follower can answer without waiting for its disk.
   //
-  // Normally, prev_log_index names the last entry sent, so that the follower refuses the heartbeat
-  // if that entry was lost. But if entries were sent only a moment ago, the heartbeat could
-  // overtake them and be refused although nothing was lost. In that case, name the last
-  // acknowledged entry instead.
+  // Normally, prev_log_index is the index of the last entry sent. If that entry was lost, the
+  // follower refuses the heartbeat, and the leader learns of the loss. But entries that were sent a
+  // moment ago may arrive after the heartbeat, which would cause a false alarm. So if such entries
+  // are under way, use the index of the last acknowledged entry instead.
   const bool fresh =
       !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
   const LogIndex known = fresh ? progress.match_index : progress.next_index - 1;
@@ -641,8 +645,10 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
 // leader waits only if it does not need the follower for a quorum. More entries collect meanwhile,
 // so the follower syncs its disk less often (see RaftConfig::deferral).
 //
-// The wait ends early if a heartbeat is due, because the follower may need the entries to answer a
-// read. It also ends if leadership is being handed over.
+// The wait ends early in two cases:
+// - A heartbeat is due. Reads trigger heartbeats, so a client may be reading from this follower.
+//   The follower cannot answer until it has all committed entries.
+// - Leadership is being handed over.
 bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
   if (!progress.deferred || progress.state != Progress::State::kPipeline ||
       progress.next_index > log_.last_index()) {
@@ -805,8 +811,8 @@ std::vector<Raft::Follower> Raft::followers() const {
 // until a quorum has confirmed that this node still leads. It need not wait while the leader has a
 // lease, during which no other leader can commit.
 //
-// The repair of a follower's damaged log also waits for such a confirmation from a quorum, so it is
-// handled here too.
+// This function also handles followers with a damaged log. They must restore all committed entries,
+// and only a confirmed leader can be sure that it knows them all (see confirm_repairs()).
 void Raft::confirm_reads() {
   confirm_repairs();
   std::deque<Leadership::PendingRead>& reads = leading_->pending_reads;

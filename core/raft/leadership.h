@@ -41,14 +41,14 @@ struct Leadership {
     std::deque<LogIndex> inflight;
     // When the leader last sent log entries to this follower. Used only in the state kPipeline.
     Time appended_at;
-    // The time at which match_index last increased. It helps the leader to judge a refusal in which
-    // the follower claims to lack entries that it has already acknowledged. If the refused append
-    // was sent after this time, the follower has really lost the entries. Otherwise, the refusal
-    // may just be an old, delayed message.
+    // The time at which match_index last increased. The leader uses this time to detect data loss.
+    // Suppose that the follower has acknowledged entry 7, but a refusal says that it lacks entry 7.
+    // If the refused append was sent after this time, the entry is really lost. Otherwise, the
+    // refusal may just be an old, delayed message.
     Time matched_at;
-    // When `state` last changed to kPipeline, because the leader had found where the follower's log
-    // matches its own. Refusals of appends that were sent before this time are out of date, so the
-    // leader ignores them. Not used in other states.
+    // Used only in the state kPipeline: the time at which this state began. The follower may have
+    // refused appends that were sent earlier. These refusals are out of date, so the leader ignores
+    // them.
     Time pipeline_since;
     // True if the leader briefly holds back new entries from this follower and then sends them
     // together, so that the follower syncs its disk less often. The leader does this for followers
@@ -70,36 +70,38 @@ struct Leadership {
     // that the follower has answered. Before the leader serves a read, it uses these answers to
     // check that it still leads.
     uint64_t round_acknowledged = 0;
-    // The time at which the leader sent the newest message that the follower has answered, by the
-    // leader's clock. It is not the time at which the answer arrived.
+    // The send time of the newest message that the follower has answered, by the leader's clock.
+    // For example, if a heartbeat is sent at 10 ms and its answer arrives at 12 ms, this is 10 ms.
     Time contact_at;
-    // When this leader was last told that the process of the follower has ended (see PeerGone).
+    // The time of the latest report that the follower's process has ended (see PeerGone).
     Time gone_at = Time::min();
     // True: according to its newest answer, the follower has a full disk and takes no entries.
     bool full = false;
     // The priority of the follower, according to its newest answer. If it is higher than the
     // leader's own priority, the leader hands leadership over.
     uint64_t priority = 0;
-    // The id that the follower has chosen for the repair of its damaged log, or 0 if its log is
-    // undamaged. During a repair, the follower does not count towards any quorum.
+    // 0 unless the follower's log is damaged and is being repaired. The follower gives each repair
+    // a new id, so that messages about different repairs are not confused. This field holds that
+    // id. During a repair, the follower does not count towards any quorum.
     uint64_t repair = 0;
     // True if the follower's log is damaged, and the follower has also forgotten its term and its
     // vote.
     bool votes_lost = false;
-    // When the leader last learned that the follower has lost entries. Answers to earlier messages
-    // may acknowledge the lost entries, so the leader ignores them.
+    // The time at which the leader last learned that the follower has lost entries. The leader
+    // ignores answers to messages that it sent before this time, because these answers may
+    // acknowledge the lost entries.
     Time loss_known_at = Time::min();
-    // The number of the round of heartbeats that the repair of this follower's damaged log waits
-    // for (see read_round). When a quorum has answered this round, the leader knows that it still
-    // leads. Only then does it tell the follower how much of the log to restore.
+    // If the follower's log is damaged, the leader tells it how many entries to fetch again. But
+    // first, the leader checks that it still leads, by sending a numbered round of heartbeats (see
+    // read_round). This field holds that number. The check passes when a quorum has answered.
     uint64_t repair_round = 0;
-    // The provisional index up to which the follower must restore its damaged log. It is
-    // provisional because a leader that has already been replaced could choose too low an index.
-    // Once the leader has confirmed that it still leads, it stores the index in repair_index and
-    // sends it to the follower.
+    // A follower with a damaged log must fetch the leader's entries up to this index. The index is
+    // provisional: a newer leader may exist and may have committed more entries. Once a quorum has
+    // confirmed that this node still leads, the index is copied to repair_index and sent.
     LogIndex repair_asked;
-    // The repair of the follower's damaged log is complete when the follower durably holds the log
-    // up to this index. 0: not known yet.
+    // If the follower's log is damaged, the leader sends it the lost entries again. This repair is
+    // complete when the follower's log is durable up to this index. The index is 0 until the leader
+    // has decided on it.
     LogIndex repair_index;
   };
   // A read that waits until a quorum has confirmed that this node still leads.
@@ -107,8 +109,8 @@ struct Leadership {
     uint64_t context;
     // The state machine must apply the log up to this index before the read is answered.
     LogIndex index;
-    // The number of the round of heartbeats that a quorum must answer before this read may proceed
-    // (see read_round).
+    // The leader numbers its rounds of heartbeats (see read_round). This read may proceed once a
+    // quorum has answered the round with this number.
     uint64_t round;
   };
 
@@ -121,8 +123,9 @@ struct Leadership {
   }
   Progress* find(NodeId id) { return const_cast<Progress*>(std::as_const(*this).find(id)); }
 
-  // Begins a new round of heartbeats and returns its number. The leader uses such a round to check
-  // that it still leads (see read_round). All calls within one Raft step return the same number.
+  // Begins a new round of heartbeats, with which the leader checks that it still leads (see
+  // read_round). Returns the round's number. If the current call of Raft::step() has already begun
+  // a round, that round is reused.
   uint64_t begin_read_round() {
     if (!read_round_new) ++read_round;
     read_round_new = true;
@@ -140,13 +143,13 @@ struct Leadership {
   // commits. The value is Time::min() if there is no need to wait.
   Time commits_from = Time::min();
 
-  // The number of the newest round of heartbeats. Before a leader answers reads, it begins a new
-  // round to check that it still leads (thesis §6.4). Followers copy the number into their answers,
-  // so the leader can tell when a quorum has answered this round.
+  // Before a leader answers a read, it must check that no other leader has replaced it (thesis
+  // §6.4). So it sends a heartbeat to every follower, and waits for a quorum to answer. These
+  // rounds of heartbeats are numbered, and this is the newest number. Followers copy the number
+  // into their answers, so the leader knows which round they have answered.
   uint64_t read_round = 0;
-  // True if the leader has just begun a new round of heartbeats (read_round), for a read or a
-  // repair. It must then send a heartbeat to every follower at once, so that they can confirm that
-  // it still leads.
+  // True if the leader has just begun a new round of heartbeats (see read_round) to check that it
+  // still leads. The leader must then send a heartbeat to every follower at once.
   bool read_round_new = false;
   std::deque<PendingRead> pending_reads;
 
@@ -155,12 +158,12 @@ struct Leadership {
   // The deadline for a transfer of leadership. If the follower `transfer_to` has not taken over by
   // then, the leader cancels the transfer and accepts proposals again.
   Time transfer_until;
-  // True: the leader has asked transfer_to to start an election.
+  // True once the leader has asked the chosen follower (`transfer_to`) to start an election.
   bool transfer_sent = false;
-  // True once the leader has asked a follower to take over. The leader must then stop answering
-  // reads on its own, even if its lease still allows this: the follower will not wait for the lease
-  // to end. The flag stays true if the transfer is cancelled, because the request may still reach
-  // the follower.
+  // True once the leader has asked a follower to take over. Normally, a new leader commits nothing
+  // until the old leader's lease (its right to answer reads without a quorum) has ended. After a
+  // transfer, the new leader does not wait, so this leader must stop using its lease. The flag
+  // stays true if the transfer is cancelled, because the request may still reach the follower.
   bool lease_given_up = false;
 
   // The leader computes the timestamps of new entries from these two values. log_time_base is the

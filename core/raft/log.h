@@ -27,8 +27,8 @@ class Log {
     for (Entry& entry : entries) append(std::move(entry));
   }
 
-  // Returns the index of the last entry that compaction has removed, or 0 if it has removed none.
-  // The log begins right after this entry, which is called its base.
+  // Returns the index of the log's base, which is the last entry that compaction has removed. For
+  // example, if the log begins with entry 101, the result is 100. Returns 0 if nothing was removed.
   LogIndex base_index() const { return base_.index; }
   const EntryMark& base() const { return base_; }
   LogIndex last_index() const { return last_index_; }
@@ -109,7 +109,7 @@ class Log {
   }
 
   // Searches backwards from the index `limit` for an entry whose term is at most `term`, and
-  // returns its index. If there is none, returns base_index(), or `limit` if that is lower.
+  // returns its index. If there is none, returns min(base_index(), limit).
   //
   // The leader and a follower use this to find where their logs agree. It lets them skip a whole
   // term of conflicting entries in one round trip (thesis §3.5).

@@ -33,8 +33,9 @@ void MemberLists::add_report(NodeId from, MemberList list) {
   reports_[from] = std::move(list);
 }
 
-// Returns true if the node `from` may report a list of members to this node. For this, `from` must
-// be a member itself, according to this node's log or to the list stored in its data directory.
+// Nodes tell each other who the members are. Returns true if this node accepts such a report from
+// the node `from`. The sender must be a member itself, according to this node's log or to the list
+// of members in this node's data directory.
 bool MemberLists::may_report(NodeId from) const {
   if (from == kNoNode || find_in(own_, from) != nullptr) return true;
   const auto stored = reports_.find(kNoNode);

@@ -49,33 +49,32 @@ class MemberLists {
   // If `from` is not a member itself, the report is ignored, so that strangers cannot fill the
   // memory.
   //
-  // This node also keeps a copy of the list in its data directory, outside the log. Pass kNoNode as
-  // `from` to store that copy. It matters if the log was lost, because the node may then have no
-  // newer list.
+  // If `from` is kNoNode, `list` is not from another node: it is the backup that this node keeps in
+  // its own data directory. The backup tells this node who the members are if its log is lost.
   void add_report(NodeId from, MemberList list);
 
-  // Returns the entry for the node `id` from each list of members that contains it. This node's own
-  // list is searched first, and then all newer lists that other nodes have reported. The pointers
-  // are valid until a list changes.
+  // Looks up the node `id` in every list of members that this node knows, and returns all matches.
+  // The match from this node's own list comes first. The rest come from lists that other nodes have
+  // reported, if these lists are newer. The pointers are valid until a list changes.
   std::vector<const Member*> find(NodeId id) const;
   // Returns true if the node `id` with the data directory `directory_id` is a member, according to
   // this node's own list or to a newer list that another node has reported.
   bool contains(NodeId id, uint64_t directory_id) const;
-  // Returns true if the node `id` is the member that this node has listed, and not a replacement
-  // with the same id. Their data directories tell them apart (see core/raft/replaced.h). Lists that
-  // other nodes have reported are ignored.
+  // Returns true if the node `id` is the same node as the member `id` in own(). It may not be,
+  // because a lost node can be replaced by a new node with the same id. So the function compares
+  // `directory_id` with the member's directory id, which is unique (see core/raft/replaced.h).
   //
-  // Set `was_added` if the node `id` joined after the group was founded. If no directory is listed
-  // for `id`, as for a founding member, the result is `!was_added`.
+  // For the group's original members, own() has no directory id to compare. In that case, returns
+  // true unless `was_added` says that the node joined the group later.
   bool is_listed(NodeId id, uint64_t directory_id, bool was_added) const;
 
  private:
   bool may_report(NodeId from) const;
 
   MemberList own_;
-  // Nodes tell each other their lists of members. This map holds the newest list from each sender,
-  // by the sender's id. The special key kNoNode holds the list that is stored in this node's own
-  // data directory.
+  // The newest list of members that each other node has reported, by the sender's id. The map also
+  // holds the backup list from this node's own data directory. That list has no sender, so its key
+  // is kNoNode.
   std::map<NodeId, MemberList> reports_;
 };
 

@@ -81,8 +81,8 @@ class Members {
   size_t majority_count() const { return voter_count() / 2 + 1; }
   // Returns true if a change of the voters has begun and has not ended.
   bool is_changing() const { return !previous_.empty(); }
-  // Returns the members that belong to the group now, sorted by id. During a change, these are all
-  // members from before and after it.
+  // Returns the members that belong to the group now, sorted by id. While the voters are changing,
+  // the result contains both the old and the new members.
   std::vector<Member> all() const;
   // Returns the member with this id, or null if there is none. While the group is changing its
   // voters, searches both the old and the new members.
@@ -96,13 +96,13 @@ class Members {
   // the change with a second entry (see without_previous()).
   // REQUIRES: members_error(next) is empty, !is_changing().
   Members change_to(std::vector<Member> next) const;
-  // Returns the members as they will be after the current change, without the list from before the
-  // change. The leader writes the result into the log entry that completes the change.
+  // During a change of the voters, this object holds both the old and the new members. Returns a
+  // copy with only the new members. The leader writes this copy into the log to end the change.
   Members without_previous() const { return Members(members_); }
 
-  // Returns true if a single log entry may change the members from `before` to this list. Changing
-  // the voters takes two entries: the first lists both the old and the new members, and the second
-  // only the new ones. A correct leader never skips either.
+  // Returns true if this list of members may come directly after the list `before` in the log. For
+  // example, the voters cannot change in a single step. A correct leader always writes two entries:
+  // the first lists both the old and the new members, and the second only the new ones.
   bool can_follow(const Members& before) const;
 
   // Returns the largest value that a quorum of the voters has reached. get(id) returns the value of
@@ -131,8 +131,8 @@ class Members {
   // example, if get() returns 9, 7 and 4 for three voters, the result is 7.
   template <class Value, class Get>
   static Value majority_value(const std::vector<Member>& members, const Get& get) {
-    // Wrapping the array in a union prevents it from being filled with zeros. The saved time
-    // matters, because a leader calls majority_value() several times in each step.
+    // A union does not initialise its members, so the array is not filled with zeros. This saves
+    // time, which matters because a leader calls majority_value() several times in each step.
     union Uninitialised {
       Uninitialised() {}
       std::array<Value, kVotersMax> values;

@@ -5,19 +5,19 @@
 namespace tally {
 namespace {
 
-// The new group skips this many terms, because the lost nodes may have reached later terms than
-// this node has seen. If the new group reused such a term, two different entries could have the
-// same index and term, and Raft could not tell them apart.
+// If most nodes are lost for good, a surviving node can form a new group. It then skips this many
+// terms, because the lost nodes may have reached later terms than it has seen. If it reused such a
+// term, two different entries could have the same index and term, and Raft could not tell them
+// apart.
 constexpr uint64_t kSkippedTerms = 1000;
 
 }  // namespace
 
 // Creates the log entries that make `self` the only member of the group.
 //
-// Nodes that join later will read these entries, and would refuse an irregular change of the
-// members. So the function creates the same two entries as any other change: one begins it, and one
-// ends it (see core/raft/members.h). If an earlier change is unfinished, an extra entry ends it
-// first.
+// A change of the voters always takes two entries: one begins it, and one ends it (see
+// core/raft/members.h). This function must follow that rule too, or nodes that join later would
+// refuse the entries. If an earlier change is unfinished, an extra entry ends it first.
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,
                         const Member& self) {
   NewGroup group{.hard_state = {term + kSkippedTerms, self.id}, .entries = {}};

@@ -10,14 +10,15 @@
 namespace tally {
 namespace {
 
-// One message can normally raise this node's term by at most kTermStepMax. Once per election
-// timeout, a jump of up to kTermLeapMax is allowed. Without these limits, a forged message could
-// set the largest possible term, after which there could be no more elections.
+// A message may raise this node's term by at most kTermStepMax. A message that would raise it
+// further is ignored. As an exception, one message per election timeout may raise the term by up to
+// kTermLeapMax. Without these limits, a forged message could set the largest possible term, after
+// which there could be no more elections.
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
 constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
-// A leader that steps down because its disk is slow then reports its priority for leadership as 0,
-// the lowest. It does so for this many election timeouts, so that the next leader does not hand
-// leadership straight back to it.
+// After a leader has stepped down because its disk is slow, it should not lead again for this many
+// election timeouts. During this time, it reports the lowest priority (see RaftConfig::priority),
+// so that the next leader does not hand leadership straight back to it.
 constexpr int kUnfitTimeouts = 60;
 
 }  // namespace
@@ -72,8 +73,8 @@ void Output::Persist::merge(const Persist& later) {
   hard_state |= later.hard_state;
   whole |= later.whole;
   if (later.reset) {
-    // The later write replaces the whole log, so the entries that were waiting to be written are no
-    // longer needed.
+    // The request `later` deletes the whole stored log. So the entries that this request was going
+    // to write are no longer needed.
     reset = true;
     first_index = LogIndex(0);
   }
@@ -153,9 +154,10 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);
   }
-  // Handle proposals after on_time(), so that a leader steps down first if it was paused for long
-  // or its clock has jumped forward. Otherwise, it would give the new entries timestamps far in the
-  // future, and sessions would expire too early.
+  // Handle proposals after on_time(). If the leader's clock has jumped forward or its process was
+  // paused, no follower seems to have answered lately, so on_time() makes it step down. Otherwise,
+  // the leader would give the new entries timestamps far in the future. Sessions expire by these
+  // timestamps, so they would expire too early.
   for (Input& input : inputs) {
     if (auto* propose = std::get_if<Propose>(&input)) on_propose(*propose);
   }
@@ -261,8 +263,8 @@ void Raft::on_time() {
   }
 }
 
-// Completes the output of this step: what the caller must make durable, and when it must call
-// step() again.
+// Runs at the end of step(). Tells the caller, through `out_`, what to make durable and when to
+// call step() again.
 void Raft::finish_step() {
   if (!persist_owed_.empty()) {
     out_->persist = std::exchange(persist_owed_, {});
@@ -351,19 +353,19 @@ void Raft::learn_members(const Entry& entry) {
   members_at_.push_back({entry.index, *std::move(members)});
 }
 
-// Undoes the changes of the members that the log entries after `last` had made (thesis §4.1). Call
-// this when these entries have been removed from the log.
+// Call this after removing the log entries after the index `last`. If any of these entries changed
+// the group's members, this function undoes the change (thesis §4.1).
 // REQUIRES: `last` is not below the commit index.
 void Raft::forget_members_after(LogIndex last) {
   while (members_at_.back().index > last) members_at_.pop_back();
 }
 
-// Records that the current leader or an earlier one may hold a lease: for the duration `lease`, it
-// may answer reads without asking the other nodes. If this node takes over, it commits nothing
-// until the lease ends, because the old leader's reads would miss the new commits.
+// Records that a leader may answer reads without asking a quorum until `lease` has passed. If this
+// node is elected meanwhile, it commits nothing until then. Otherwise, the old leader could answer
+// reads with outdated values.
 //
-// `lease` comes from a message that may be forged, so it is limited to one election timeout. No
-// real lease is longer.
+// `lease` comes from a message, which may be forged. So it is capped at one election timeout, the
+// longest that a real lease can last.
 void Raft::expect_lease(Duration lease) {
   if (lease <= Duration(0)) return;
   leases_end_at_ = std::max(leases_end_at_, now_ + std::min(lease, config_.election_timeout_min));
@@ -426,7 +428,7 @@ void Raft::reset_election_deadline() {
 }
 
 void Raft::send(NodeId to, Message&& message) {
-  // Fill in the envelope in its final place, because moving a Message is slow.
+  // Construct the envelope directly in the vector, to avoid a slow extra move of the Message.
   Envelope& envelope = out_->send_now.emplace_back();
   envelope.from = endpoint_of(config_.id);
   envelope.to = endpoint_of(to);

@@ -64,9 +64,9 @@ struct RaftConfig {
   // contains a newer one. For a node that joins the group later, the list is empty.
   std::vector<NodeId> voters;
   // The id of this node's data directory (see Member::directory_id), or 0 if it is not known. A
-  // node that replaces another one can have the same node id, but has a different directory id.
-  // This shows the new node that a vote in an old list of members belongs to its predecessor, and
-  // gives it no right to start an election.
+  // node that replaces a lost node can have the same node id, but has a different directory id. Old
+  // log entries may still list the lost node as a voter. The new node compares the directory ids,
+  // so that it does not mistake itself for that voter and start an election.
   uint64_t directory_id = 0;
   // Each election timeout is a random time from election_timeout_min to twice that. A node with a
   // full disk waits 2 * election_timeout_min longer, so that nodes with free disk space are elected
@@ -89,10 +89,10 @@ struct RaftConfig {
   uint64_t append_bytes_max = 256 << 10;
   // The leader sends at most this many append messages to a follower before it waits for an answer.
   uint64_t inflight_append_count_max = 16;
-  // How long the leader may hold back new entries from followers that it does not need for a
-  // quorum. These followers then get many entries together, and sync their disks less often. The
-  // drawback is that a commit can be delayed by this time if another follower fails or becomes
-  // slow.
+  // A commit needs only a quorum, for example the leader and one of its two followers. The leader
+  // may hold back new entries from the remaining followers for this long. They then get many
+  // entries together, and sync their disks less often. The drawback: if a follower in the quorum
+  // fails or becomes slow, a commit can be delayed by this time.
   //
   // 0: no delay. Must not be above heartbeat_interval.
   Duration deferral = Duration(0);
@@ -139,9 +139,10 @@ struct Propose {
 struct ReadRequest {
   uint64_t context;
 };
-// Reports that the leader has committed the entry with this index and term. A follower gets this
-// information with the leader's answer to a ReadIndexRequest. It can then apply the entry and
-// answer the waiting reads at once, instead of waiting for the next append.
+// Tells Raft on a follower that the entry with this index and term is committed. The caller has
+// learned this from the leader's answer to a ReadIndexRequest, which names a committed entry. The
+// follower can then apply the entry and answer the waiting reads at once, instead of waiting for
+// the next append.
 struct Committed {
   LogIndex index;
   Term term;
@@ -152,7 +153,8 @@ struct Synced {
   uint64_t persist_number;
 };
 // Reports that this node's own new snapshot is durable now. The storage no longer needs the log
-// entries up to and including `base`, so Raft removes them from its log, too.
+// entries up to and including `base`, so Raft removes them from its log, too. The snapshot may
+// cover more entries than are removed: it ends at id.last.index.
 // REQUIRES: base <= id.last.index <= commit_index(), base <= durable_index().
 struct SnapshotSaved {
   SnapshotId id;
@@ -220,24 +222,24 @@ struct Output {
   struct Persist {
     // True if the caller must write the term and the vote (Raft::hard_state()) to disk.
     bool hard_state = false;
-    // True: delete the stored log, because a snapshot from the leader has replaced it. The next
-    // entry that is written follows Raft::log().base(), the last entry that the snapshot covers.
+    // True: delete the stored log, because a snapshot from the leader has replaced it. The new log
+    // begins right after the last entry that the snapshot covers (see Raft::log().base()).
     bool reset = false;
     // The index of the first entry to write, or 0 if there are no entries to write. The caller must
     // write this entry and all later ones in Raft::log(). They replace whatever is stored from this
     // index on.
     LogIndex first_index = {};
-    // If true, the caller must write to disk that the repair of this node's damaged log is
-    // complete. Once this is durable, the node votes and acknowledges entries again.
+    // True if this node's log was damaged, and is now whole again. The caller must record this fact
+    // on disk. Until the record is durable, the node neither votes nor acknowledges entries.
     bool whole = false;
 
     bool empty() const { return !hard_state && !reset && !whole && first_index == LogIndex(0); }
     // Combines this request with a later one, so that the storage needs only one write for both.
     void merge(const Persist& later);
   } persist;
-  // The number of Raft's newest write request. It grows whenever Raft returns a `persist` that is
-  // not empty. When that data is durable, the caller tells Raft so by passing it a Synced with this
-  // number.
+  // Raft numbers its requests to write to disk (the field `persist` above), and this is the newest
+  // number. An empty request gets no new number. When the data is durable, the caller passes the
+  // input Synced{persist_number} to Raft::step().
   uint64_t persist_number = 0;
 
   // A proposal that is now in the log of this leader. It is not committed yet.
@@ -285,8 +287,8 @@ struct Output {
   bool lost_leadership = false;
   // The caller must call step() again at this time at the latest, even if there is no input.
   Time deadline = kNever;
-  // The trace events of this step, which say what has happened. The metrics are also computed from
-  // these events.
+  // The trace events from this call of Raft::step(), such as "became leader". The metrics are also
+  // computed from these events.
   std::vector<Note> notes;
 
   void clear();
@@ -367,7 +369,8 @@ class Raft {
   // Returns all nodes that this node may have to talk to: the current members, and also those that
   // an uncommitted change has removed.
   std::vector<Member> reachable_members() const;
-  // Returns the index of the newest log entry that has changed the members. 0: there is none.
+  // Returns the index of the newest log entry that has changed the group's membership, or 0 if the
+  // membership has never changed.
   LogIndex members_index() const { return members_at_.back().index; }
   // Returns true if this node knows the members of its group, and false if it is still waiting to
   // be added. A founding member knows them from the start. Other nodes learn them from a committed
@@ -397,9 +400,9 @@ class Raft {
   // Returns true if this node is repairing its damaged log, and has lost its term and its vote in
   // the damage.
   bool votes_lost() const { return is_repairing() && hard_state_.voted_for == kForgottenVote; }
-  // Returns the index up to which this node must store the leader's log to complete the repair of
-  // its own damaged log. Returns 0 if the log is not damaged, or if no leader has sent the index
-  // yet.
+  // If this node's log is damaged, the node fetches the lost entries from the leader. Returns the
+  // last index that it must fetch and store. Returns 0 if the log is not damaged, or if the leader
+  // has not chosen this index yet.
   LogIndex repair_index() const { return is_repairing() ? repair_index_ : LogIndex(0); }
   // Returns true if this node leads, but no quorum can store new entries, because too many voters
   // have a full disk. A command that is proposed now would have to wait for free space. Reads still
@@ -408,11 +411,12 @@ class Raft {
   // Returns the index up to which the follower `from` must apply the log before answering a read.
   // `its_term` is the term in the follower's request.
   //
-  // Returns 0 if this shortcut is not possible, for example because the leader and this follower
-  // alone are not a quorum. The caller must then pass a ReadRequest to step() instead.
+  // If that term is current, the request itself confirms that this node still leads. So if the two
+  // nodes are a quorum, no heartbeats are needed. Returns 0 if the index cannot be given at once.
+  // The caller must then pass a ReadRequest to step() instead.
   LogIndex read_index_for(NodeId from, Term its_term) const;
-  // Returns the highest index that a quorum has stored. Followers count only with the entries that
-  // they have synced. The leader counts with its whole log, synced or not.
+  // Returns the highest index that the logs of a quorum have reached. On a follower, only synced
+  // entries count. On the leader, all entries count, synced or not.
   // REQUIRES: is_leader()
   LogIndex replicated_index() const;
   // What this leader knows about one of its followers, for status reports.
@@ -455,8 +459,8 @@ class Raft {
   // A request to make data durable (see Output::persist) that is not complete yet.
   struct Persisting {
     uint64_t number;
-    // The index up to which the log will be durable when the storage has completed this request. If
-    // entries are removed from the end of the log before that, this index is lowered.
+    // When this write to disk is complete, the log will be durable up to this index. If entries are
+    // removed from the end of the log in the meantime, the index is lowered.
     LogIndex last_index;
     HardState hard_state;
     // The time at which Raft asked the storage for this write. If the write takes longer than
@@ -573,9 +577,9 @@ class Raft {
   // Returns the highest value, such as a log index, that a quorum has reached. For example, if
   // three voters have the log indexes 9, 7 and 4, the result is 7.
   //
-  // `own` is the leader's value, and get(progress) returns a follower's value. `least` is the
-  // lowest possible value. It is used for a follower with a damaged log, which must not help to
-  // form a quorum.
+  // `own` is the leader's value, and get(progress) returns a follower's value. A follower with a
+  // damaged log must not help to form a quorum. So its value is replaced by `least`, which must be
+  // the lowest possible value, such as the index 0.
   template <class Value, class Get>
   Value quorum_value(Value own, Value least, Get get) const;
 
@@ -600,15 +604,16 @@ class Raft {
   // leader_ is kNoNode.
   Time leader_heard_at_;
   Time election_deadline_;
-  // Until this time, no message may raise this node's term by more than kTermStepMax. Only one such
-  // large jump is allowed per election timeout, so that forged messages cannot quickly use up all
-  // term numbers (see is_in_reach()).
+  // The earliest time at which a message may raise this node's term by more than kTermStepMax.
+  // After each such large jump, this time is set one election timeout ahead. So forged messages
+  // cannot quickly use up all term numbers (see is_in_reach()).
   Time next_leap_at_ = Time::min();
-  // How many election timeouts this node has chosen in the current term. The pseudo-random length
-  // of a timeout is computed from this count, so that each timeout gets a different length.
+  // Counts how often this node has restarted its election timer in the current term. The count goes
+  // into the pseudo-random length of the timeout, so that the length differs each time.
   uint64_t election_attempt_ = 0;
-  // How many of the next election timeouts are very short. Normally 0. The node uses short timeouts
-  // when it learns that the leader's process has ended, so that a new leader is elected quickly.
+  // The number of very short election timeouts that this node has left. Normally 0. The node uses a
+  // few short timeouts after it learns that the leader's process has ended, so that a new leader is
+  // elected quickly.
   int quick_attempts_ = 0;
   // True: the storage has no room for new entries (see StorageFull).
   bool full_ = false;
@@ -618,9 +623,11 @@ class Raft {
   // straight back to it.
   Time unfit_until_ = Time::min();
 
-  // Collects what must be written to disk because of the current step. finish_step() passes it to
-  // the caller in Output::persist. It starts with a request to write the term and the vote
-  // (`hard_state`), because the values that the node has read at start-up may not be durable yet.
+  // Collects what the current call of step() needs to have written to disk. finish_step() passes
+  // this to the caller in Output::persist.
+  //
+  // The initial value makes the first step write the term and the vote again. The values that were
+  // read at start-up may have come from the operating system's cache, and may not be durable yet.
   Output::Persist persist_owed_{.hard_state = true};
   // The number of the newest persist request (see Output::persist).
   uint64_t persist_number_ = 0;
@@ -635,15 +642,15 @@ class Raft {
   // While this node repairs its damaged log: an id that distinguishes this repair from earlier
   // ones. 0 if the log needs no repair.
   uint64_t repair_;
-  // The index up to which this node must durably store the leader's log to complete the repair of
-  // its own damaged log. 0: the current leader has not sent this index yet. Used only during a
-  // repair.
+  // Used only while this node repairs its damaged log by fetching entries from the leader. The
+  // repair is complete when the log is durable up to this index. The index is 0 until the current
+  // leader has sent it.
   LogIndex repair_index_;
 
-  // If this node becomes the leader, it must not commit anything before this time. An earlier
-  // leader may hold a lease until then, which lets it answer reads without asking other nodes (see
-  // RaftConfig::lease). Its answers would not include the new commits. Time::min() means that there
-  // is no need to wait.
+  // If this node becomes the leader, it must not commit anything before this time. Until then, an
+  // earlier leader may still answer reads without asking other nodes (see RaftConfig::lease). If
+  // this node committed sooner, those reads could return outdated values. Time::min() means that
+  // there is no need to wait.
   Time leases_end_at_ = Time::min();
 
   // ---- State of a follower
@@ -653,9 +660,9 @@ class Raft {
   // True if this follower owes the leader an acknowledgement for entries that it has received. It
   // sends the acknowledgement as soon as these entries are durable.
   bool acknowledge_owed_ = false;
-  // The `round` and `sent_at` of the newest AppendRequest that this follower has not acknowledged
-  // yet. The acknowledgement will repeat both, so that the leader knows which request is being
-  // answered. Used only if acknowledge_owed_ is true.
+  // The heartbeat round number and the send time of the newest AppendRequest that this follower has
+  // not acknowledged yet. The follower will copy both into its acknowledgement, so that the leader
+  // knows which request is being answered. Used only if acknowledge_owed_ is true.
   uint64_t owed_round_ = 0;
   Time owed_sent_at_;
   // A leader that this node ignores until the time distrusted_until_, because that leader has sent
@@ -663,9 +670,9 @@ class Raft {
   // remembered.
   NodeId distrusted_;
   Time distrusted_until_ = Time::min();
-  // The fields `round` and `sent_at` of the newest SnapshotRequest from the leader. When the
-  // snapshot is installed, this node copies both into its reply, so that the leader can match the
-  // reply to its request.
+  // The heartbeat round number and the send time of the newest SnapshotRequest from the leader.
+  // When the snapshot is installed, this node copies both into its reply, so that the leader can
+  // match the reply to its request.
   uint64_t snapshot_round_ = 0;
   Time snapshot_sent_at_;
 
@@ -677,10 +684,9 @@ class Raft {
 
   // What this node needs to remember only as the leader. Empty while it does not lead.
   std::optional<Leadership> leading_;
-  // A leader tries to hand leadership over to a follower with a higher priority, but pauses between
-  // attempts (see maybe_yield()). yields_from_ is the earliest time for the next attempt.
-  // yield_pause_ is the length of the pause before it. Both keep their values when this node steps
-  // down.
+  // A leader tries to hand leadership over to a follower with a higher priority (see
+  // maybe_yield()). After each attempt, it waits for yield_pause_. This wait ends at the time
+  // yields_from_. Both fields keep their values when this node steps down.
   Time yields_from_;
   Duration yield_pause_{};
 };

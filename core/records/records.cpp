@@ -17,21 +17,20 @@ namespace {
 
 // When the reply to a query has this many bytes, no more records are added to it.
 constexpr size_t kReplyBytes = size_t{32} << 10;
-// The limit on the work for one request, in cost points. For example, examining a record costs
-// kRecordCost points, plus a few for its labels. The limit is reached after about 8,000 records, or
-// a few milliseconds.
+// The limit on the work for one request, in cost points. For example, examining a record costs at
+// least kRecordCost points. The limit is reached after about 8,000 records, or a few milliseconds.
 //
-// These numbers decide which commands are refused, so all nodes must agree on them. A new release
-// cannot simply change them.
+// A command that needs more work is refused. All nodes must refuse the same commands, so a new
+// release cannot simply change the limit or the costs.
 constexpr uint64_t kCostMax = uint64_t{2} << 20;
 constexpr uint64_t kRecordCost = 200;
-// The minimum cost of checking a record against one condition of a selector, such as "env=prod". A
-// request stops when its costs add up to kCostMax. So a selector with hundreds of conditions
-// examines fewer records, and cannot keep a node busy for long.
+// Checking a record against one search condition, such as "env=prod", costs this many points, plus
+// one per byte of the record's labels. A request stops when it has spent kCostMax points. So a
+// request with hundreds of conditions examines fewer records, and cannot keep a node busy for long.
 constexpr uint64_t kRequirementCost = 20;
-// How much of a command's work budget (kCostMax) it takes to add or remove one label of a record.
-// Each such change must also update the index. A command that spends its whole budget on labels can
-// take 100 ms.
+// Adding or removing one label of a record, such as "env=prod", costs this many points. The cost is
+// high because the search index must be updated, too. Even so, a command that spends all of its
+// kCostMax points on labels can run for 100 ms.
 constexpr uint64_t kChangedLabelCost = 100;
 // Limits the work of searching the index of labels. For example, to find the records that match
 // "cpu>4", a request compares each stored value of the label "cpu" with 4. After this many values,
@@ -60,8 +59,8 @@ std::string changed_labels(std::string_view labels, const RecordRequest& request
   if (request.verb == RecordRequest::Verb::kMerge) {
     for_each_label(labels, [&](std::string_view label) {
       const size_t equals = label.find('=');
-      // Keep the record's old label. If the command sets or removes this label, its key is already
-      // in `all`, so emplace() does nothing and the command's change wins.
+      // Keep the record's old label, unless the command sets or removes it. In both of these cases,
+      // `all` already has the key (with nullopt for a removal), so emplace() does nothing.
       all.emplace(label.substr(1, equals - 1), label.substr(equals + 1));
     });
   }
@@ -296,9 +295,9 @@ Records::Found Records::find(const RecordRequest& request) const {
   return found;
 }
 
-// Uses the index to narrow down the records that a request must examine. For "env in (prod, qa)",
-// it returns two subsets: the records with env=prod, and those with env=qa. If the selector has
-// several requirements, it uses the one that matches the fewest records.
+// Uses the index to narrow down the records that a request must examine. For the condition "env in
+// (prod, qa)", returns two subsets: the records with env=prod, and those with env=qa. If the
+// request has several conditions, the function uses the one that matches the fewest records.
 //
 // Returns nullopt if the index does not help, as for "env!=prod".
 std::optional<std::vector<const Records::Subset*>> Records::find_in_index(

@@ -31,8 +31,8 @@ class Records final : public StateMachine {
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
   bool read(std::string_view query, std::string& reply) const override;
   uint64_t hash() const override;
-  // Begins a snapshot, which is a list of items. The first item holds `version_`, the number of
-  // commands that have changed something. Each further item holds one record.
+  // Begins a snapshot, which is a list of items. The first item holds `version_` (a count of the
+  // commands that have changed records). Each further item holds one record.
   std::unique_ptr<SnapshotSource> begin_snapshot() override;
   std::unique_ptr<StateMachine> make_new() const override { return std::make_unique<Records>(); }
   std::string load(std::string_view item) override;
@@ -50,8 +50,9 @@ class Records final : public StateMachine {
   // The records that a request selects.
   struct Found {
     std::vector<Subset::value_type> records;
-    // The key of the record after which the next request should continue the search. Set only if
-    // the search has stopped early because it reached a limit, and empty otherwise.
+    // If a limit has stopped the search early, this is the key of the last record that the search
+    // has covered. The next request should continue after this key. Empty if the search is
+    // complete.
     std::string_view last;
   };
   // A change of one record. `labels` are its new labels, and nullopt means that the record is
@@ -74,8 +75,8 @@ class Records final : public StateMachine {
   std::map<std::string, Subset, std::less<>> index_;
   uint64_t version_ = 0;   // the number of commands that have changed something
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all records
-  // Lets a snapshot read the records as they were when it began. Null if no snapshot is being
-  // taken.
+  // While a snapshot is being taken, this object saves the old value of each record that changes.
+  // So the snapshot sees all records as they were at its start. Null at all other times.
   Capture* capture_ = nullptr;
 };
 

@@ -58,9 +58,9 @@ class Keys {
   // the hash is updated at every change.
   uint64_t hash() const { return hash_sum_; }
 
-  // These functions save the idempotency keys in a snapshot and load them again. The keys are saved
-  // and loaded one at a time, so `item` holds the bytes of one key. See the functions of the same
-  // names in core/state_machine.h.
+  // begin_snapshot() returns an object that writes the idempotency keys for a snapshot, each as a
+  // separate string of bytes. load() restores one key from such a string. See the functions of the
+  // same names in core/state_machine.h.
   std::unique_ptr<SnapshotSource> begin_snapshot();
   bool load(std::string_view item);
 
@@ -69,20 +69,20 @@ class Keys {
     // When this idempotency key expires, measured by the timestamps in the log. A command that
     // arrives later with the same key is treated as a new command, and is executed.
     LogTime expires_at;
-    // When this key is removed from the table, measured by the log's timestamps. Between expires_at
-    // and this time, a client that asks about its command is told "expired". After this time, no
-    // trace of the command is left, so the client is told "never applied" even if it was applied.
+    // The log time at which this idempotency key is removed from the table. Between expires_at and
+    // this time, a client that asks about its command is told "expired". After this time, no trace
+    // of the command is left, so the client is told "never applied" even if it was applied.
     LogTime forgotten_at;
     // The IP address of the client that first used this idempotency key.
     Origin origin;
     Remembered remembered;
   };
-  // Identifies a quota of idempotency keys. Each client address has two quotas: one for commands,
-  // and one for the question "was my command executed?". So a client that has used up its quota for
-  // commands can still ask about their results.
+  // Each client address may store only a limited number of idempotency keys. This struct identifies
+  // one such quota. An address has two: one for commands, and one for the question "was my command
+  // executed?". So a client that has used up the first can still ask.
   //
-  // A question needs a quota because the answer "no" also stores the key, to stop the command from
-  // being executed later.
+  // A question can store a key, too: after answering "no", the nodes keep the key, so that they can
+  // refuse the command if it arrives late.
   struct Share {
     Origin origin;
     bool is_question = false;
@@ -105,12 +105,12 @@ class Keys {
   LogTime now_;
   Capture::Map keys_;
   // How many idempotency keys each client IP address has in the table, so that its quota can be
-  // enforced. An address has two separate counts (see Share). Counts of zero are left out. The
-  // address 0 means "no quota", so its keys are not counted.
+  // enforced. Keys of commands and keys of questions about a result are counted separately (see
+  // Share). Counts of zero are left out. The address 0 has no quota, so its keys are not counted.
   std::map<Share, uint64_t> share_counts_;
-  // A min-heap of the times at which idempotency keys must be removed from the table. An expired
-  // key stays in the table for a while. If a new command reuses it meanwhile, the key gets a new
-  // time. Its old time stays in the heap, but is ignored.
+  // A min-heap that says when to remove each idempotency key from the table (Key::forgotten_at). If
+  // a new command uses an expired key before its removal, the key gets a new removal time. The old
+  // time stays in the heap, but is ignored.
   std::vector<Deadline> deadlines_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all keys
   // Lets a snapshot read the idempotency keys as they were at the start of the snapshot. Before you

@@ -33,9 +33,9 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
     command.origin_key_count_max = limits.origin_key_count_max;
     if (once->command.empty()) {
       // An empty command is a question: "was my command with this idempotency key executed?" If the
-      // answer is no, the key is stored, so that a late copy of the command cannot be executed any
-      // more. This is rare. So each client address may store only a twentieth as many keys for
-      // questions as for commands.
+      // answer is no, the nodes store the key, so that they can refuse the command if it arrives
+      // late. Clients rarely get this answer. So each client address may store only a twentieth as
+      // many keys for questions as for commands.
       command.origin_key_count_max = limits.origin_key_count_max / 20 + 1;
     } else {
       command.key_count_max = usable_keys(limits.key_count_max);

@@ -53,9 +53,9 @@ struct LogCommand {
 
   // Used only by kExecute: the number of the request within its session.
   uint64_t sequence = 0;
-  // The lowest request number for which the client has no answer yet. The client has the answers to
-  // all lower numbers, so the nodes can delete their stored copies. Used only if `kind` is
-  // kExecute.
+  // The lowest request number for which the client has no answer yet. The client has received the
+  // answers to all earlier requests, so the nodes no longer need to store these answers. Used only
+  // if `kind` is kExecute.
   uint64_t first_outstanding = 0;
 
   // Used only by kExecuteOnce: the idempotency key, by which the nodes recognise repetitions of the
@@ -89,12 +89,12 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
 // Appends `command` to the data of a log entry.
 void append_log_command(const LogCommand& command, std::string& data);
 
-// Parses the first command in `data` into `command`, and advances `data` past it. Returns false if
-// the bytes are not a valid command.
+// Parses the first LogCommand in `data` into `command`, and advances `data` past it. Returns false
+// if the bytes are not valid.
 //
-// The field LogCommand::command points into the original bytes, so these bytes must outlive it. The
-// field is empty if the command only opens or closes a session. Other fields that a command does
-// not use keep their old values.
+// The string_view `command.command` points into the parsed bytes, so they must outlive it. For
+// kOpenSession and kCloseSession, this string_view is set to empty. Any other field that the parsed
+// kind does not use keeps its old value.
 bool read_log_command(std::string_view& data, LogCommand& command);
 
 }  // namespace tally

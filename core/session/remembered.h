@@ -40,8 +40,8 @@ struct Remembered {
   // `command` must be the same as the first time, or empty if the client only asks for the result.
   // Any other command is rejected with the reason kOtherCommand.
   //
-  // If the first request only asked for the result, there is no command to compare with. Every
-  // request then gets the stored answer, which is kNeverApplied.
+  // Exception: a client may have asked for the result before its command arrived. The client was
+  // then told kNeverApplied. All later requests get this answer too, whatever their command is.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

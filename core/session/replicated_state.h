@@ -43,8 +43,8 @@ class ReplicatedState {
 
   // The index of the last entry that was applied. 0: no entry was applied yet.
   LogIndex applied_index() const { return applied_index_; }
-  // The log time, which is the time that the leader has written into the last applied entry. It
-  // never goes back.
+  // Returns the log time: the timestamp of the last applied entry. The leader sets these
+  // timestamps, and they never decrease.
   LogTime log_time() const { return log_time_; }
   const StateMachine& machine() const { return *machine_; }
   // Returns the members of the group after the last entry that was applied. The result is empty if

@@ -11,13 +11,13 @@
 namespace tally {
 namespace {
 
-// When a session is closed, its deadline stays in the heap, because finding it there would be slow.
-// To get rid of such deadlines, the heap is rebuilt when its size exceeds twice the number of open
-// sessions plus this constant.
+// Sessions keeps a heap of expiry deadlines. The deadline of a closed session stays in the heap,
+// because finding it there would be slow. To get rid of such deadlines, the heap is rebuilt when
+// its size exceeds (2 * open sessions) + kDeadlinesSlack.
 constexpr size_t kDeadlinesSlack = 64;
 
-// A session's hash is not computed again after every change, but only later. At most this many
-// sessions may wait for that, so that Sessions::hash() never has much to catch up on.
+// When a session changes, its hash is not recomputed at once. At most this many sessions may have
+// an outdated hash, so that Sessions::hash() never has many hashes to recompute.
 constexpr size_t kChangedSessionsMax = 64;
 
 // The first input of each hash in this file. It makes sure that a session and an answer get
@@ -160,7 +160,8 @@ void Sessions::forget_answers_before(uint64_t first_outstanding, Session& sessio
     Place& place = session.place_of(session.first_outstanding + i);
     place.sequence = 0;
     place.hash = 0;
-    // Free the memory of a long reply. A short reply has no memory of its own to free.
+    // Free the heap memory of a long reply. A short reply needs none, because it fits inside the
+    // std::string object (small-string optimisation).
     std::string& reply = place.remembered.answer.reply;
     if (reply.capacity() > sizeof(reply)) std::string().swap(reply);
   }

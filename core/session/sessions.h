@@ -106,16 +106,16 @@ class Sessions {
     std::vector<Place> answers;
     uint64_t id_hash = 0;       // the hash of the session's number and secret
     mutable uint64_t hash = 0;  // what this session contributes to hash_sum_
-    // True if the session has changed since `hash` was computed. It is then listed in changed_.
+    // True if the session has changed since `hash` was computed. changed_ lists all such sessions.
     mutable bool has_changed = false;
 
     Place& place_of(uint64_t sequence) { return answers[sequence & (answers.size() - 1)]; }
   };
   using Capture = MapCapture<uint64_t, Session>;
   class Source;
-  // A reminder to check whether `session` has expired. It is due once a log entry has a timestamp
-  // later than `at`. If the session has been used in the meantime, the reminder is moved to a later
-  // time.
+  // Says when to check whether `session` has expired. The check runs at the first log entry whose
+  // timestamp is later than `at`. If the session was used in the meantime, `at` is moved to the
+  // session's new expiry time.
   struct Deadline {
     LogTime at;
     uint64_t session = 0;
@@ -143,12 +143,13 @@ class Sessions {
   // closed.
   std::vector<Deadline> deadlines_;
   mutable uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all sessions
-  // The sessions whose hashes are out of date. Hashes are computed only when they are needed, or
-  // when this list is full. This saves time, because most answers are deleted again before that.
+  // The sessions whose hashes are out of date. The hashes are recomputed only when they are needed,
+  // or when this list is full. The delay saves work: a session's hash covers its stored answers,
+  // and most answers are deleted so soon that they never have to be hashed.
   mutable std::vector<const Session*> changed_;
-  // The view of the sessions for the snapshot that is being taken, or null if there is none. The
-  // snapshot must see the sessions as they were at its start. So before you change a session, call
-  // capture_->keep() to save the old value.
+  // A snapshot must see the sessions as they were at its start. So before you change a session,
+  // call capture_->keep(), which saves the old value for the snapshot. Null if no snapshot is being
+  // taken.
   Capture* capture_ = nullptr;
 };
 

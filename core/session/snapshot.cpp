@@ -18,10 +18,10 @@ enum ItemKind : uint64_t { kStart = 1, kSession = 2, kKey = 3, kMachine = 4, kEn
 // SnapshotReader::fill() measures its work in bytes, so that it can stop before it has run for too
 // long. Even a tiny item takes some time, so each item counts as at least this many bytes.
 constexpr size_t kItemWorkBytesMin = 16;
-// A snapshot is a list of items, such as sessions, and is transferred in pieces. A piece normally
-// ends between two items. But a very long item, such as the whole state of a state machine, is cut
-// when the piece has this many bytes, and continues in the next piece. If the caller has asked for
-// a larger piece size, that size is used instead.
+// A snapshot is a list of items, such as sessions. For transfer, it is split into pieces of about
+// `piece_bytes`, normally between two items. But one item can be very long, such as the whole state
+// of a state machine. So no piece may exceed max(piece_bytes, kCutBytes) bytes. An item that does
+// not fit continues in the next piece.
 constexpr size_t kCutBytes = 64 << 10;
 // Each item of a snapshot begins with its length, which takes at most this many bytes.
 constexpr size_t kNumberBytesMax = 10;

@@ -60,8 +60,9 @@ uint64_t header_checksum(const char* header) {
 }
 
 void write_header(const Header& header, char* out) {
-  // Small fields are combined and written eight bytes at a time. header_checksum() reads eight
-  // bytes at a time, and the processor would have to wait if they came from several recent writes.
+  // Combine small fields, so that each store writes eight bytes. header_checksum() then loads eight
+  // bytes at a time. A load that spans several recent smaller stores would stall the processor,
+  // because store-to-load forwarding fails.
   const uint64_t sizes = header.body_bytes | header.entries_bytes << 32;
   const uint64_t count_and_type = header.entry_count | uint64_t{header.type} << 32;
   put_little_endian(kMagic | uint64_t{header.version} << 32 | kFrameHeaderBytes << 48, out);

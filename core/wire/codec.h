@@ -38,8 +38,8 @@ constexpr uint16_t common_version(uint16_t own, uint32_t other) {
 // that follows the header.
 inline constexpr size_t kFrameHeaderBytes = 72;
 inline constexpr size_t kFrameBodyBytesMax = kReplyBytesMax + 4096;
-// After its header and its body, a frame can carry log entries or a piece of a snapshot. This is
-// the largest total size of that part, in bytes. A single log entry always fits.
+// The maximum total size of the log entries or the snapshot piece in one frame (encoded message),
+// in bytes. This data follows the frame's body. A single log entry always fits.
 inline constexpr size_t kFrameEntriesBytesMax = size_t{8} << 20;
 inline constexpr size_t kFrameBytesMax =
     kFrameHeaderBytes + kFrameBodyBytesMax + kFrameEntriesBytesMax;

@@ -189,7 +189,7 @@ size_t append_body(const Struct& from, std::string& out) {
   CHECK(size <= kFrameBodyBytesMax, "a message body of {} bytes", size);
   const size_t start = out.size();
   out.resize(start + size);
-  // Unlike SerializeToArray(), this function does not compute the size a second time.
+  // This call reuses the size from ByteSizeLong() above. SerializeToArray() would compute it again.
   body.SerializeWithCachedSizesToArray(reinterpret_cast<uint8_t*>(out.data() + start));
   return size;
 }

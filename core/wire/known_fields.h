@@ -10,8 +10,8 @@
 
 namespace tally {
 
-// Returns true if this version knows all fields of `message`. Does not look at the messages inside
-// `message`, so check each of them, too.
+// Returns true if this release of Tally knows all fields of `message`. Nested messages are not
+// checked, so the caller must check each of them separately.
 template <class Wire>
 bool has_only_known_fields(const Wire& message) {
   // Look up protobuf's reflection object only once, because the lookup takes longer than decoding a

@@ -34,8 +34,9 @@ struct VoteRequest {
 
 // The answer to a VoteRequest.
 struct VoteReply {
-  // If the vote is granted, this is the term of the request. Otherwise it is the voter's current
-  // term, so that a candidate with an older term learns that it is out of date.
+  // If the vote is granted, this is the term of the request. (For a pre-vote, the voter has not
+  // reached that term yet.) If the vote is refused, this is the voter's current term, so that a
+  // candidate with an older term learns that it is out of date.
   Term term;
   bool pre_vote = false;
   bool granted = false;
@@ -55,20 +56,20 @@ struct AppendRequest {
   // When the leader sent this message, by the leader's clock. The follower copies this time into
   // its answer, so that the leader knows how recently it had contact with the follower.
   Time sent_at;
-  // The remaining time of the lease, during which a leader may answer reads without asking a quorum
-  // (see RaftConfig::lease). It covers the leases of earlier leaders, too. If the receiver is
-  // elected, it must not commit until this much time has passed since it received this message.
-  // Otherwise, an old leader could answer reads with outdated values. 0: no leader uses a lease.
+  // How much longer this leader or an earlier one may answer reads without asking a quorum (see
+  // RaftConfig::lease). The follower counts this time from the arrival of this message. If the
+  // follower is elected, it must not commit until the time is over. Otherwise, an old leader could
+  // answer reads with outdated values. 0: no leader uses a lease.
   Duration lease{};
-  // A follower with a damaged log asks the leader to repair it, by sending an id in
-  // AppendReply::repair. The leader repeats that id here. 0: the follower needs no repair.
+  // A follower with a damaged log asks the leader for a repair, and gives this repair an id
+  // (AppendReply::repair). The leader copies the id here, so that the follower does not mistake a
+  // message about an earlier repair for a current one. 0: the follower needs no repair.
   uint64_t repair = 0;
-  // For a follower with a damaged log: the repair is complete once the follower has durably stored
-  // the leader's log up to this index. The index covers everything that was committed when the
-  // follower reported the damage.
+  // A follower with a damaged log must fetch the leader's entries up to this index, and make them
+  // durable. It then has everything that was committed when it reported the damage.
   //
-  // 0: the index is not known yet. An outdated leader could choose too low an index, so a quorum
-  // must first confirm that the sender still leads.
+  // The leader sends 0 until a quorum has confirmed that it still leads. Without this check, a
+  // newer leader might have committed more entries, and the index would be too low.
   LogIndex repair_index;
   std::vector<Entry> entries;
 };
@@ -82,9 +83,9 @@ struct AppendReply {
   // If `success` is false: the highest index at which the follower's log may still match the
   // leader's log.
   LogIndex conflict_index;
-  // If `success` is false: the term of the follower's entry at conflict_index. With this hint, the
-  // leader can skip a whole term of conflicting entries at once, instead of trying them one by one
-  // (thesis §3.5).
+  // If `success` is false: the term of the follower's last entry that may still match the leader's
+  // log (the entry at conflict_index). With this hint, the leader can skip a whole term of
+  // conflicting entries at once, instead of trying them one by one (thesis §3.5).
   Term conflict_term;
   // Copied from the AppendRequest. It tells the leader which append the follower has refused, so
   // that the leader can ignore the refusal of an old one.
@@ -99,14 +100,14 @@ struct AppendReply {
   // identifies the repair. Such a follower has lost entries that it may have acknowledged, so the
   // leader must not rely on its answers to commit entries.
   uint64_t repair = 0;
-  // True if the follower has forgotten its term and its vote, in addition to having a damaged log.
-  // Used only if `repair` is not 0.
+  // True if the follower has also lost its term and its vote. Used only while the follower's log is
+  // damaged, which means that `repair` is not 0.
   bool votes_lost = false;
-  // How much the follower is preferred as the leader. The leader hands leadership over to a
-  // follower with a higher priority than its own (see RaftConfig::priority).
+  // The follower's priority for becoming the leader. The leader hands leadership over to a follower
+  // with a higher priority than its own (see RaftConfig::priority).
   //
-  // The value is 0 if the follower runs an older release, or has recently stepped down because its
-  // disk was slow.
+  // The value is 0 if the follower runs an older release. It is also 0 if the follower was recently
+  // the leader, and stepped down because its disk was slow.
   uint64_t priority = 0;
 };
 
@@ -120,9 +121,10 @@ struct SnapshotRequest {
   SnapshotId id;
   // The number of the piece, from 0 to id.piece_count - 1.
   uint64_t piece = 0;
-  // `round` numbers the leader's newest round of heartbeats, and `sent_at` is the time of sending.
-  // The follower copies both into its answer. `lease` is how much longer a leader may answer reads
-  // without asking a quorum. AppendRequest describes all three in detail.
+  // These three fields mean the same as in AppendRequest:
+  // - `round`: the number of the leader's newest round of heartbeats.
+  // - `sent_at`: the send time. The follower copies it and `round` into its answer.
+  // - `lease`: how much longer this leader or an earlier one may answer reads without a quorum.
   uint64_t round = 0;
   Time sent_at;
   Duration lease{};
@@ -152,7 +154,7 @@ enum class Outcome : uint8_t {
   kOk = 0,
   // This attempt was not applied and never will be. The client can safely try again.
   kNotApplied = 1,
-  // This attempt may have been applied, or may still be applied later. The client can safely repeat
+  // The request may have been applied, or may still be applied later. The client can safely repeat
   // a command if it uses the same session and sequence number, because the nodes then execute the
   // command only once.
   kUnknown = 2,
@@ -162,28 +164,29 @@ enum class Outcome : uint8_t {
 };
 
 // Why a request has failed. The comment on each reason names the Outcome that the client gets with
-// it. If a write was forwarded to the leader, the client may get kUnknown instead, because the
-// network may have duplicated the write, and the leader may have executed the other copy.
+// it.
+//
+// If a follower has forwarded a write, the client may get Outcome::kUnknown instead. The network
+// can deliver the write twice, so the leader may have refused one copy and executed the other.
 //
 // Do not use the numbers 5 and 6, because they had other meanings in earlier versions.
 enum class Reason : uint8_t {
   kNone = 0,
-  // The node does not lead. ClientResponse::leader_hint names the leader, if it is known. Outcome:
-  // kNotApplied.
+  // The node is not the leader. ClientResponse::leader_hint names the leader, if it is known. The
+  // client gets Outcome::kNotApplied.
   kNotLeader = 1,
   // Too many requests are waiting at this node. The client should try again later. Outcome:
   // kNotApplied.
   kBusy = 2,
-  // The node has waited for as long as NodeConfig::request_timeout allows, and has then given up.
-  // Outcome: kNotApplied for reads, and kUnknown for writes.
+  // The node has given up on the request after NodeConfig::request_timeout. The client gets
+  // Outcome::kNotApplied for a read, and Outcome::kUnknown for a write.
   kTimedOut = 3,
-  // The leader has changed, or has lost its leadership, while the request was waiting. A read then
-  // has the outcome kNotApplied. A write has the outcome kUnknown, because it may still be
-  // committed.
+  // The leader lost its leadership while the request was waiting. The client gets
+  // Outcome::kNotApplied for a read. It gets Outcome::kUnknown for a write, because the write may
+  // still be committed.
   kLeadershipLost = 4,
-  // The session does not exist or has expired. Outcome: kRejected. This outcome covers only the
-  // present attempt: if the client has sent the same request before, it may have been executed
-  // then.
+  // The session does not exist or has expired. The client gets Outcome::kRejected. But if the
+  // client has sent the same request before, that earlier attempt may have been executed.
   kExpired = 7,
   // No session can be opened, because there are too many already. This reason always comes with
   // Outcome::kRejected.
@@ -191,8 +194,8 @@ enum class Reason : uint8_t {
   // The request repeats an old sequence number. The client has already told the nodes that it has
   // received the answer for this number, so they may have deleted that answer. Outcome: kRejected.
   kStaleSequence = 9,
-  // The request's sequence number is too high. If the oldest unanswered request of the session has
-  // the number n, new requests must stay below n + kSessionWindow. Outcome: kRejected.
+  // The request's sequence number is too high: it is at least kSessionWindow ahead of the session's
+  // oldest unanswered request. The client gets Outcome::kRejected.
   kWindow = 10,
   // The command or the query is not valid. ClientResponse::error_msg says what is wrong. Outcome:
   // kRejected.
@@ -210,15 +213,15 @@ enum class Reason : uint8_t {
   // The client has reused the sequence number or the idempotency key of an earlier command for a
   // different command. The new command was not executed and never will be. Outcome: kRejected.
   kOtherCommand = 16,
-  // A client has asked for the result of a command, and the command had not been executed. To keep
-  // this answer true, the nodes will never execute the command, even if it arrives later. Outcome:
-  // kRejected.
+  // The client has asked whether a command was executed, and the answer is no. To keep this answer
+  // true, the nodes will never execute the command, even if it arrives later. The client gets
+  // Outcome::kRejected.
   kNeverApplied = 17,
   // The command has a new idempotency key, but the nodes have no room to store another key.
   // Outcome: kNotApplied.
   kKeysFull = 18,
-  // The command would create new records, such as counters, but there are already as many as the
-  // node allows (NodeConfig::record_count_max). Outcome: kRejected.
+  // The command would add data items, such as counters, to the state machine, but their number has
+  // reached the limit NodeConfig::record_count_max. The client gets Outcome::kRejected.
   kRecordsFull = 19,
   // The node has been without a leader for longer than an election takes. Probably a majority of
   // the voters is down, or this node cannot reach them. Outcome: kNotApplied.
@@ -228,16 +231,16 @@ inline constexpr Reason kReasonMax = Reason::kNoMajority;
 std::string_view to_string(Outcome outcome);
 std::string_view to_string(Reason reason);
 
-// Returns true if a write may have been executed even though the leader has refused it for
-// `reason`. When a follower forwards a write, the network can deliver it twice. The leader may then
-// execute one copy and refuse the other.
+// When a follower forwards a write, the network can deliver it twice. Some reasons for a refusal
+// depend on when a copy arrives, such as an expired session. The leader may then refuse one copy
+// and execute the other. Returns true if `reason` is of this kind.
 constexpr bool refuses_one_copy(Reason reason) {
   return reason == Reason::kExpired || reason == Reason::kStaleSequence ||
          reason == Reason::kWindow || reason == Reason::kRecordsFull;
 }
 
-// Size limits in bytes. The first applies to commands and queries, and the second to replies. The
-// state machine defines the format of all three (core/state_machine.h).
+// The maximum size of a command or a query, and the maximum size of a reply, in bytes. The state
+// machine defines their formats (core/state_machine.h).
 inline constexpr size_t kCommandBytesMax = 64 << 10;
 inline constexpr size_t kReplyBytesMax = 128 << 10;
 
@@ -245,12 +248,12 @@ inline constexpr size_t kReplyBytesMax = 128 << 10;
 // new session. The index of this entry becomes the session's number, and is returned in
 // ClientResponse::index.
 struct OpenSessionRequest {
-  // The secret part of the session's id, which stops other clients from using the session. It must
-  // be hard to guess, so clients must take it from the operating system's random number generator.
+  // A password for the new session, so that other clients cannot use the session. It must be hard
+  // to guess, so clients must take it from the operating system's random number generator.
   Bits128 secret;
   // True if a node opens the session for its own use, for example to serve Redis clients. Some
-  // sessions are reserved for this purpose (see NodeLimits::session_count_max). Ordinary clients
-  // must not get them, so the receiving node resets this field to false in their requests.
+  // sessions are reserved for this purpose (see NodeLimits::session_count_max). An ordinary client
+  // must not get a reserved session, so this field is reset to false when its request arrives.
   bool for_node = false;
 };
 
@@ -263,16 +266,17 @@ struct ExecuteRequest {
   // The client has received the answers to all requests whose sequence numbers are lower than this.
   // So the nodes no longer need to store these answers.
   uint64_t first_outstanding = 0;
-  // The command for the state machine. Create it with Bytes::passing(), which allocates memory for
-  // short-lived data.
+  // The command for the state machine. It is short-lived, so create it with Bytes::passing(), the
+  // allocator for temporary data.
   //
-  // Leave it empty to ask whether the earlier request with the same sequence number was executed.
-  // If it was not, the nodes make sure that it never will be, and answer with kNeverApplied.
+  // An empty command asks for the result of the earlier request with the same sequence number. If
+  // that request has not been executed, it is cancelled for good, and the answer is kNeverApplied.
   Bytes command;
 };
 
-// The longest time for which a client may ask the nodes to remember an idempotency key. As long as
-// they remember the key, they do not execute its command a second time (see core/session/keys.h).
+// A client can attach an idempotency key, such as an order number, to a command. While the nodes
+// remember the key, they do not execute the command a second time (see core/session/keys.h). A
+// client may ask them to remember a key for at most this long.
 inline constexpr Duration kKeyLifetimeMax = std::chrono::hours(24 * 30);
 
 // The maximum size of a command with an idempotency key, in bytes. The limit is low to save memory:
@@ -314,14 +318,14 @@ struct Token {
 
 // Asks the state machine to answer a query. This changes nothing.
 //
-// Normally, the read is linearizable: the answer includes everything that was acknowledged before
-// the request was sent. If `at_least` or `stale` is set, the answer may be older.
-// ClientResponse::age then says how old it may be.
+// Normally, the read is linearizable: the answer includes every write that was acknowledged before
+// the request was sent. With the fields `at_least` and `stale` below, a client can accept an answer
+// that lacks recent writes. ClientResponse::age then says how far out of date the answer may be.
 struct QueryRequest {
   std::string query;
-  // Asks for an answer from a state in which this log entry has been applied. The client takes the
-  // entry's term and index from an earlier answer. A node that has applied the entry answers at
-  // once, even if newer entries exist. If the index is 0, this field is ignored.
+  // The term and index of a log entry, which the client takes from an earlier answer. A node must
+  // have applied at least this entry before it answers the query. It then answers at once, even if
+  // newer entries exist. If the index is 0, this field is ignored.
   Token at_least = {};
   // True: if the node cannot confirm that it has the newest data, it may answer anyway, with data
   // that may be out of date.
@@ -337,9 +341,10 @@ struct QueryRequest {
 // end, sends it to its own node. After the answer, the program must wait until the node has applied
 // the log up to the read index.
 struct ReadIndexRequest {
-  // The follower's current term. By sending it, the follower promises that it has not voted in any
-  // later term. This helps a leader of the same term to confirm that it still leads. The follower
-  // sends 0 if it cannot promise this, because its log is damaged or its term is not on disk yet.
+  // The current term of the follower that sends this request. A node never votes in a term above
+  // its current one. So a leader of the same term knows that this follower has not helped to elect
+  // a newer leader. The follower sends 0 if its term is not on disk yet, or if its log is damaged:
+  // it may then have forgotten a later term.
   Term term = {};
 };
 
@@ -383,8 +388,7 @@ inline const Bytes* command_in(const ClientRequest& request) {
   return once == nullptr ? nullptr : &once->command;
 }
 
-// The value of ClientResponse::age if the node cannot tell how far out of date its answer to a read
-// may be.
+// ClientResponse::age has this value if the node cannot tell how stale its data is.
 inline constexpr Duration kAgeUnknown = Duration::max();
 
 // The answer to a ClientRequest.
@@ -396,9 +400,9 @@ struct ClientResponse {
   // read: the index of the last entry that the answer takes into account. 0: the request was
   // refused before it reached the log.
   LogIndex index = {};
-  // The term of the log entry at `index`, or 0 if the node has already removed this entry from its
-  // log. A client can send `term` and `index` with a later query, to demand an answer that is at
-  // least as up to date as this one (see Token).
+  // The term of the log entry at ClientResponse::index, or 0 if the node has already removed that
+  // entry from its log. The term and the index together form a Token. A client can send the Token
+  // with a later query, so that it never reads an older state than it has already seen.
   Term term = {};
   // Only for reads: this answer is out of date by at most this long. For example, an age of 2
   // seconds means that the answer may lack the writes of the last 2 seconds.

@@ -38,16 +38,17 @@ std::string decoded(std::string_view text) {
   return result;
 }
 
-// Removes everything up to the next `separator` from `text`, and returns it without the separator.
+// Returns the part of `text` before the first `separator`, and removes both this part and the
+// separator from `text`. For example, with the separator '/', "a/b/c" returns "a" and leaves "b/c".
 std::string_view take_part(std::string_view& text, char separator) {
   const std::string_view part = text.substr(0, text.find(separator));
   text.remove_prefix(std::min(part.size() + 1, text.size()));
   return part;
 }
 
-// Converts the labels in the JSON body of a request into words such as env=prod, and appends them
-// to `text`. If `merges` is true, a label may have the value null, which means that the label is to
-// be removed. Returns an empty string, or an error message.
+// Converts a JSON body such as {"labels":{"env":"prod"}} into " env=prod", and appends the result
+// to `text`. `merges` is true for a PATCH request, in which the value null is allowed and means
+// "remove this label". Returns an empty string on success, and otherwise an error message.
 std::string append_labels(std::string_view body, bool merges, std::string& text) {
   google::protobuf::Struct object;
   const auto status = google::protobuf::util::JsonStringToMessage(
@@ -118,9 +119,9 @@ int record_request_of(const HttpRequest& http, std::string& text) {
         "all records of the table";
     return 400;
   }
-  // The table, the ID and the parameters are joined into a command. For example, the table "hosts",
-  // the ID "web-1" and the version 12 give "put hosts web-1@12". Spaces, braces and '@' separate
-  // the parts of a command, so the parts themselves must not contain them.
+  // Refuse spaces, braces and '@' in the values taken from the URL. The code below joins these
+  // values into a command such as "put hosts web-1@12", in which those characters act as
+  // separators.
   const std::string& selector = options["selector"];
   for (const std::string& word :
        {table, id, options["version"], options["limit"], options["next"]}) {
@@ -194,8 +195,8 @@ void RecordsServer::submit(Time now) {
   queries_.clear();
 }
 
-// Stores the node's answer for reply(), which processes it later. The node is still in the middle
-// of its own work when it calls this function, so nothing more is done here.
+// Only stores the node's answer, because the node is still in the middle of its own work when it
+// calls this function. reply() processes the answer later.
 void RecordsServer::on_response(Endpoint to, ClientResponse&& response) {
   responses_.emplace_back(to, std::move(response));
 }
@@ -228,9 +229,9 @@ void RecordsServer::answer_query(const ClientResponse& response) {
     }
     return http_.answer(client, 200, kJson, record_reply_json(response.reply, response.index));
   }
-  // A rejected query means that the records have changed since the version that it asked for.
-  // Report this as a conflict (409). A syntax error cannot be the cause, because the syntax was
-  // checked earlier.
+  // A query can demand a certain version of the records (?version=57). The node rejects the query
+  // if the records have changed since that version. Report this as a conflict (409). A syntax error
+  // cannot be the cause of the rejection, because the syntax was checked earlier.
   if (response.outcome == Outcome::kRejected) return refuse(client, 409, response.error_msg);
   refuse(client, 503,
          fmt::format("this node cannot confirm that its records are up to date ({}). Try again, or "

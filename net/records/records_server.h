@@ -32,9 +32,9 @@ int record_request_of(const HttpRequest& http, std::string& text);
 
 class RecordsServer final : public FrontEnd {
  public:
-  // The lowest of the sender ids (endpoints) that this server uses in its requests to the node.
-  // Each of its sessions uses a higher one. The node must pass all answers for these ids to
-  // on_response().
+  // Each request to the node carries a number that identifies its sender, called an endpoint. This
+  // server sends queries from kFirstEndpoint, and commands from the numbers just above it. The node
+  // must pass its answers to all these requests to on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{3} << 62};
 
   // The callback with which this server passes a request to the Raft node in the same process.

@@ -24,29 +24,30 @@ class RedisBundle {
 
   // Adds an increment. The reply to the client is the new value of the counter.
   void add_increment(const Increment& increment);
-  // Adds the command GET. The client's reply is the value of the counter `name`.
+  // Adds a GET command to this bundle. The client will receive the value of the counter `name`.
   void add_get(std::string_view name);
-  // Adds the command MGET. The client's reply is an array with the values of the counters `names`.
+  // Adds an MGET command to this bundle. The client will receive an array with the values of the
+  // counters in `names`.
   void add_mget(std::span<const std::string_view> names);
-  // Adds the command EXISTS. The client's reply says how many of the counters `names` exist. A
-  // counter with the value 0 is treated as not existing.
+  // Adds an EXISTS command to this bundle. The client will be told how many of the counters in
+  // `names` exist. A counter with the value 0 is treated as not existing.
   void add_exists(std::span<const std::string_view> names);
-  // Adds a command whose reply does not depend on any counter, such as PING or a command with an
-  // invalid argument. `reply` is that reply in the Redis format, and can be an error. Use this only
-  // for commands in a transaction. Elsewhere, such commands are answered at once.
+  // Adds a command whose reply is known in advance, such as PING or a command with an invalid
+  // argument. `reply` is that reply in the Redis format, and can be an error. Use this function
+  // only while collecting the commands of a transaction. Outside a transaction, the server answers
+  // such commands at once.
   void add_known_reply(std::string_view reply);
   // Adds all commands of `transaction` to this bundle. The client will get a single reply for them,
   // as for EXEC in Redis: an array with the reply to each command.
   void add_transaction(const RedisBundle& transaction);
 
   bool empty() const { return replies_.empty(); }
-  // The number of commands that were added. A transaction with n commands counts as n + 1: its EXEC
-  // is counted, but its MULTI is not.
+  // The number of commands that were added. In a transaction, EXEC is counted but MULTI is not. For
+  // example, "MULTI, INCR a, INCR b, EXEC" counts as 3.
   size_t size() const { return replies_.size(); }
-  // The server limits how many increments may be in progress at once. Returns how many increments
-  // this bundle counts as for that limit. Each command counts as one. A transaction or a read of
-  // several counters counts as one more for every 16 operations in it, so an MGET of 32 counters
-  // counts as three (see kOperationsPerWeight).
+  // Returns the total weight of the commands in this bundle. The server limits how much weight may
+  // be in progress at once. An ordinary command weighs 1. A transaction or a read of many counters
+  // weighs more (see kOperationsPerWeight).
   size_t weight() const { return weight_; }
   // The number of increments in the bundle, including those in transactions.
   size_t increment_count() const { return increment_count_; }
@@ -66,8 +67,9 @@ class RedisBundle {
 
   // ---- Replying
 
-  // Appends a Redis reply to `out` for each command in this bundle. `answers` is what the state
-  // machine returned when it executed the bundle. Returns how many of the replies are errors.
+  // Appends one Redis reply to `out` for each command that was added. `answers` is what the state
+  // machine returned for these commands. `resp3` selects version 3 of the Redis protocol. Returns
+  // how many of the replies are errors.
   size_t put_replies(std::string_view answers, bool resp3, std::string& out) const;
   // Appends an error reply for each command to `out`: `write_error` for increments and
   // transactions, and `read_error` for reads. Returns the number of replies.
@@ -79,11 +81,11 @@ class RedisBundle {
   struct Reply {
     Kind kind;
     // The meaning depends on `kind`:
-    // - kMget, kExists: the number of counters that the command reads.
-    // - kKnown: the size of the reply in bytes. Such a reply is known in advance, as for PING, and
-    //   is stored in `known_replies_`.
-    // - kTransaction: the number of commands in the transaction. They are the next elements of
-    //   `replies_`.
+    // - kMget, kExists: how many counters the command reads.
+    // - kKnown (a reply that is known in advance, as for PING): how many bytes the reply occupies
+    //   in `known_replies_`.
+    // - kTransaction: how many commands the transaction has. Each of these commands has its own
+    //   Reply, directly after this one in `replies_`.
     uint32_t count = 1;
   };
   void add_reads(Kind kind, std::span<const std::string_view> names);

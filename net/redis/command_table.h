@@ -67,11 +67,12 @@ struct RedisCommand {
   // The number of arguments, including the command's name. As in Redis, a negative number -n means
   // "n or more arguments".
   int arity;
-  // Which arguments are names of counters. The numbers have the same meaning as in the reply to the
-  // Redis command COMMAND:
-  //   0: none of the arguments
-  //   1: only the first argument after the command's name
-  //   -1: all arguments after the command's name
+  // The position of the last argument that is a counter name (Redis calls such a name a key).
+  // - 0 means that the command takes no counter names, like PING.
+  // - 1 means that only the first argument is a counter name, as in "INCRBY a 5".
+  // - -1 means that all arguments are counter names, as in "MGET a b c".
+  //
+  // Redis uses the same numbers in its reply to COMMAND.
   int last_key;
   std::string_view summary;
 

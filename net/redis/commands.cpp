@@ -118,13 +118,13 @@ Permission RedisServer::permission_of(const Connection& connection) {
   return identity == nullptr ? permission : std::min(permission, identity->permission);
 }
 
-// Returns the error with which to refuse `command`:
-// - NOPERM if the client has logged in.
-// - NOAUTH if it has not logged in.
-// - An empty string (no error) if it has not logged in, but the command needs no login, such as
-//   AUTH.
+// Returns the error for a client that either has not logged in, or lacks the permission to run
+// `command`:
+// - NOPERM if the client has logged in, but lacks the permission.
+// - NOAUTH if the client has not logged in. Commands that need no login, such as AUTH, get an empty
+//   string (no error) instead.
 //
-// REQUIRES: if the client has logged in, the caller has found that it may not run `command`.
+// REQUIRES: the client has not logged in, or lacks the permission to run `command`.
 std::string RedisServer::permission_error(const Connection& connection,
                                           const RedisCommand& command) {
   if (connection.user != nullptr) {

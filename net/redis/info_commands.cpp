@@ -61,8 +61,8 @@ void RedisServer::put_command_info(Connection& connection, const RedisCommand& c
   put_integer(out, command.last_key == 0 ? 0 : 1);
   put_integer(out, command.last_key);
   put_integer(out, command.last_key == 0 ? 0 : 1);
-  // The reply of Redis ends with four lists: ACL categories, tips, key specifications and
-  // subcommands. Tally has none of them, so all four lists are empty.
+  // In the reply to COMMAND, the description of each command ends with four lists: ACL categories,
+  // tips, key specifications and subcommands. Tally has none of these, so all four lists are empty.
   for (int i = 0; i < 4; ++i) put_array(out, 0);
 }
 

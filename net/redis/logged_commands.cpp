@@ -22,15 +22,15 @@ constexpr std::string_view kUnknown =
 // Consecutive commands of a client are combined into one log entry, until the entry has this many
 // bytes. Larger entries would hardly be faster, and would delay other clients.
 constexpr size_t kBundleBytes = size_t{16} << 10;
-// A transaction may have at most this many commands. The same limit applies to its total of
-// increments and reads, because one command such as MGET can read many counters. This ensures that
-// all its replies fit into one answer of the state machine.
+// A transaction may have at most this many commands, and may access counters at most this many
+// times. (One command such as MGET can access many counters.) The state machine returns the results
+// of the whole transaction in a single reply, and this limit keeps that reply small enough.
 constexpr size_t kTransactionSizeMax = 4096;
 constexpr size_t kTransactionBytesMax = kCommandBytesMax - kBundleBytes;
-// Reads that directly follow a client's increments must see these increments, so they are executed
-// as part of the same log entry. An entry takes at most this many reads per increment. Further
-// reads wait until the entry is applied, and are then answered from this node's memory, which is
-// cheaper for many reads.
+// If a client sends "INCR a" and then "GET a", the GET must see the increment. So the server puts
+// both commands into the same log entry. An entry with n increments may hold up to n *
+// kReadsPerIncrement reads. Further reads wait until the entry is applied, and are then answered
+// from this node's memory, which is cheaper for many reads.
 constexpr size_t kReadsPerIncrement = 8;
 
 // Adds PING or ECHO to a transaction. Many client libraries send PING from time to time to check
@@ -48,8 +48,9 @@ std::string add_echo(std::span<const std::string_view> arguments, RedisBundle& t
   return {};
 }
 
-// Returns true if the command can be part of a transaction. DBSIZE cannot, because a transaction
-// becomes a log entry, and a log entry can only access counters by name.
+// Returns true if the command can be part of a transaction. A transaction becomes a log entry,
+// which must name every counter that it accesses. So DBSIZE, which counts all counters without
+// naming them, is not allowed.
 bool can_be_queued(const RedisCommand& command) {
   const bool uses_counters =
       command.kind == RedisCommandKind::kIncrement || command.kind == RedisCommandKind::kRead;
@@ -98,8 +99,8 @@ RedisServer::Step RedisServer::refuse(Connection& connection, std::string_view t
   return Step::kDone;
 }
 
-// Returns an error if this node is not the leader and may not forward increments to the leader.
-// Otherwise, returns an empty string. The error sends the client to the leader (MOVED), or says
+// Returns an error if this node is not the leader and is configured not to forward increments.
+// Otherwise, returns an empty string. The error redirects the client to the leader (MOVED), or says
 // that no leader is known. `name` is the counter that the client wants to increment.
 std::string RedisServer::refusal(std::string_view name) const {
   if (config_.forward || owner_.redis_is_leader()) return {};
@@ -109,9 +110,9 @@ std::string RedisServer::refusal(std::string_view name) const {
 }
 
 // Chooses a session for the next increments of this connection. The session makes sure that each
-// increment is applied only once, even if it is sent again. Sessions are members of a pool, and
-// connection.member receives the number of the chosen one. Returns an empty string on success, and
-// otherwise an error message for the client.
+// increment is applied only once, even if it is sent again. Stores the session's index in
+// `connection.member` (a member of the session pool, not of the Raft group). Returns an empty
+// string on success, and otherwise an error message for the client.
 std::string RedisServer::choose_member(Connection& connection, std::string_view name) {
   std::string error = refusal(name);
   if (!error.empty()) return error;
@@ -127,8 +128,9 @@ std::string RedisServer::choose_member(Connection& connection, std::string_view 
 
 // ---- Bundles: commands that share one log entry
 
-// Returns true if `command` is a read that can go into the same log entry as the client's preceding
-// increments. Only reads with counter names as arguments can do so: GET can, but DBSIZE cannot.
+// Returns true if `command` is a read that can share a log entry with the client's preceding
+// increments. The read then sees these increments without a separate request to the leader. A log
+// entry must name each counter that it accesses, so "GET a" can share one, but DBSIZE cannot.
 bool RedisServer::may_join_bundle(const Connection& connection, const RedisCommand& command) const {
   const RedisBundle& bundle = connection.bundle;
   const size_t names = parsed_.arguments.size() - 1;
@@ -137,22 +139,22 @@ bool RedisServer::may_join_bundle(const Connection& connection, const RedisComma
          bundle.read_count() + names <= kReadsPerIncrement * bundle.increment_count();
 }
 
-// Returns true if the number of counters is at 90 % of its limit or above. Each increment in
-// `bundle` is assumed to create a new counter.
+// Returns true if the number of counters could be at 90 % of its limit or above once the commands
+// in `bundle` are executed. Assumes the worst case, in which every increment creates a new counter.
 bool RedisServer::is_near_counter_limit(const RedisBundle& bundle) const {
   const uint64_t count = counters().counter_count() + bundle.increment_count();
   return 10 * count >= 9 * config_.limits.record_count_max;
 }
 
 // Adds a command to connection.bundle, which collects the client's commands for one log entry.
-// execute_all() sends the collected commands when no more can be added.
+// execute_all() sends the bundle when the client's input is used up, or a command has to wait.
 RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand& command,
                                       const Arguments& arguments) {
   if (connection.bundle_sent || !connection.slots.empty()) return Step::kWait;
   RedisBundle& bundle = connection.bundle;
-  // If the cluster has almost the maximum number of counters, it may refuse an increment that
-  // creates a new counter. Give such an increment a log entry of its own. Any commands that shared
-  // the entry would be refused with it.
+  // Several commands normally share one log entry, and the cluster accepts or refuses them
+  // together. Near the limit on the number of counters, it may refuse an increment that creates a
+  // new counter. Give such an increment its own entry, so that no other command fails with it.
   const bool alone = is_near_counter_limit(bundle) && counters().value(arguments[1]) == 0;
   if (bundle.empty()) {
     const std::string error = choose_member(connection, arguments[1]);
@@ -182,9 +184,9 @@ void RedisServer::on_bundle_done(Connection& connection, const Client::Done& don
   connection.bundle_sent = false;
   if (connection.fd >= 0) {
     mark_dirty(connection);
-    // kRefused means that the request consisted of a single increment, which would have overflowed
-    // the counter. The state machine still sends a reply in the usual format, so this case takes
-    // the same path as a success. put_replies() turns that reply into an error for the client.
+    // Treat kRefused like a success, because `done.reply` has the usual format in both cases. The
+    // state machine reports kRefused only if a bundle's sole operation is an increment that would
+    // overflow. put_replies() finds the overflow in `done.reply`, and gives the client an error.
     if (done.outcome == Outcome::kOk || done.reason == Reason::kRefused) {
       counts_.errors += bundle.put_replies(done.reply, connection.resp3, connection.out);
     } else {
@@ -253,8 +255,8 @@ RedisServer::Step RedisServer::queue(Connection& connection, const RedisCommand&
 }
 
 // Handles EXEC: starts to execute the queued commands. If any command could not be queued, none is
-// executed. Many client libraries send a whole transaction without reading the replies in between,
-// and rely on getting all or nothing.
+// executed. Many client libraries send EXEC before they read the earlier replies, so they would
+// notice the error too late to prevent an incomplete transaction.
 void RedisServer::execute_transaction(Connection& connection) {
   const auto transaction = std::exchange(connection.transaction, nullptr);
   if (std::exchange(connection.relies_on_watch, false)) {
@@ -279,9 +281,9 @@ void RedisServer::execute_transaction(Connection& connection) {
   const std::string error = choose_member(connection, {});
   if (!error.empty()) return fail(connection, error);
   connection.bundle.add_transaction(transaction->bundle);
-  // The transaction and the commands after it normally go to the cluster together, as one request.
-  // But if the cluster has almost the maximum number of counters, it may refuse the transaction,
-  // and with it the whole request. In that case, let later commands go into a new request.
+  // Later commands normally join this transaction in one request to the cluster. But the cluster
+  // refuses a whole request if it would create more counters than the limit allows. So near that
+  // limit, send the transaction alone. Later commands then cannot fail because of it.
   connection.bundle_closed = is_near_counter_limit(connection.bundle);
 }
 

@@ -32,21 +32,21 @@ constexpr size_t kReadBytes = size_t{64} << 10;
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
 // Raft's heartbeats.
 constexpr size_t kReadBytesOfAll = size_t{1} << 20;
-// The minimum for one client's share of kReadBytesOfAll, the bytes that the server reads per
-// iteration of the event loop. Without a minimum, the shares would become too small when there are
-// very many clients.
+// In each iteration of the event loop, the server divides kReadBytesOfAll among its clients. With
+// very many clients, the shares would be tiny, so each client gets at least this many bytes.
 constexpr size_t kReadBytesMin = size_t{4} << 10;
 // The server stops reading from a client when this many bytes of its commands are waiting to be
 // executed (back-pressure). If the first waiting command alone is larger than this, the server
 // still reads it to its end.
 constexpr size_t kHeldInputBytesMax = size_t{80} << 10;
-// The time limit for executing queued commands in one iteration of the event loop. A command is
-// queued if it must wait, for example for earlier replies. When the time is up, the remaining
-// clients are left for the next iteration, so that Raft's heartbeats are not delayed.
+// Some commands cannot run when they arrive, for example because the client's previous command is
+// unfinished. The server spends at most this long on such delayed commands in one iteration of the
+// event loop, so that Raft's heartbeats stay on time. The rest wait for the next iteration.
 constexpr Duration kTurnMax = std::chrono::milliseconds(10);
 
-// The sender address that the Redis server puts on its ReadIndexRequests to the node. Increments
-// use one address per session: session N sends from kReadsEndpoint + 1 + N.
+// Each request to the node carries a number that identifies its sender, called an endpoint. The
+// Redis server uses this endpoint for reads (ReadIndexRequest). It uses the numbers above it for
+// increments, one for each session: session N has the endpoint kReadsEndpoint + 1 + N.
 constexpr Endpoint kReadsEndpoint = RedisServer::kFirstEndpoint;
 
 }  // namespace
@@ -211,10 +211,10 @@ void RedisServer::receive(Connection& connection) {
   settle_memory(connection);
 }
 
-// Executes the commands in `bytes` in order, until one of them must wait. The remaining commands
-// are kept in `connection.in`.
-// REQUIRES: `bytes` contains all of the client's unexecuted input. It is either `connection.in`
-// itself, or newly received data while `connection.in` is empty.
+// Executes the commands in `bytes` in order. Stops at a command that cannot run yet, for example
+// because an earlier one is unfinished. Keeps the remaining commands in `connection.in`.
+// REQUIRES: `bytes` is all of the client's unexecuted input. So if `connection.in` is not empty,
+// the caller must append any new data to it, and pass `connection.in` as `bytes`.
 void RedisServer::execute_all(Connection& connection, std::string_view bytes, Allowance allowance) {
   const bool in_place = connection.in.empty();
   const size_t whole = bytes.size();
@@ -261,9 +261,9 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes, Al
   }
 }
 
-// Makes the client's read commands, such as GET, wait until the leader has confirmed that this node
-// is up to date. The confirmation covers only the commands received so far, whose total size is
-// `bytes`. A later read needs a new confirmation, because it may have to see newer writes.
+// Makes the client's reads, such as GET, wait for a read index: the leader's statement of how far
+// this node must apply the log to be up to date. `bytes` is the size of the client's unexecuted
+// input. A read that arrives later needs a new read index, because it must see newer writes, too.
 void RedisServer::wait_for_index(Connection& connection, size_t bytes) {
   connection.reads = true;
   connection.read_bytes = bytes;
@@ -284,7 +284,7 @@ void RedisServer::watch_right(Connection& connection) {
   loop_.rewatch(connection.fd, events, connection);
 }
 
-// ---- Asking the node to execute increments, and how much of the log a read must wait for ----
+// ---- Sending requests to the node, and handling its answers ----
 
 void RedisServer::handle_timeouts() {
   pool_.wake(now_);
@@ -338,8 +338,8 @@ size_t RedisServer::reply(Time now) {
         answer_by_ = kNever;
         read_index_ = response.index;
       } else if (response.reason == Reason::kNoMajority) {
-        // There has been no leader for longer than an election takes, so a new one is unlikely to
-        // be elected soon. Send the clients an error at once, and do not let them wait.
+        // There has been no leader for longer than an election takes, so a majority of the voters
+        // is probably unreachable. Waiting is unlikely to help, so fail the reads at once.
         answer_by_ = kNever;
         serve_readers(asking_, /*failed=*/true);
       } else {
@@ -358,10 +358,10 @@ size_t RedisServer::reply(Time now) {
   return flush();
 }
 
-// Schedules a new ReadIndexRequest, which asks how much of the log must be applied before reads may
-// be answered. It is sent at the time `at` or later. The reads that were waiting for the last
-// request now wait for the new one.
-// REQUIRES: the last request has failed, or is considered lost.
+// Schedules a retry of the ReadIndexRequest, with which this node asks the leader for the commit
+// index before it answers reads. The retry is sent at the time `at` or later. The waiting reads
+// keep waiting.
+// REQUIRES: the previous ReadIndexRequest has failed, or is considered lost.
 void RedisServer::ask_again(Time at) {
   answer_by_ = kNever;
   ask_again_at_ = at;

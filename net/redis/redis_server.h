@@ -92,8 +92,8 @@ struct RedisConfig {
 class RedisOwner {
  public:
   virtual ~RedisOwner() = default;
-  // Passes a request to the node. The node must later pass its answer to
-  // RedisServer::on_response(), but not before this function has returned.
+  // Passes a request to the node. The node must answer by calling RedisServer::on_response() later,
+  // never from inside this function.
   virtual void on_redis_request(Envelope&& envelope) = 0;
   // Returns this node's copy of the replicated state. Its state machine must be a Counters object.
   virtual const ReplicatedState& redis_state() const = 0;
@@ -121,9 +121,9 @@ struct RedisCounts {
 
 class RedisServer final : public FrontEnd {
  public:
-  // Every request to the node has a sender address, called an endpoint. All endpoints from this
-  // number upwards belong to the Redis server. The node must pass all answers for them to
-  // on_response().
+  // Each request to the node carries a number that identifies its sender, called an endpoint. The
+  // Redis server uses kFirstEndpoint and all higher numbers. The node must answer requests from
+  // these endpoints by calling on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{1} << 63};
 
   // `loop` and `owner` must outlive the server.
@@ -143,8 +143,8 @@ class RedisServer final : public FrontEnd {
 
   Time deadline() const override;
   void submit(Time now) override;
-  // Must be called whenever the node answers a request that submit() has given to it. Stores the
-  // answer, which reply() later passes on to the Redis client.
+  // The node calls this function to answer a request from this server. The function only stores the
+  // answer. reply() later passes it on to the Redis client.
   void on_response(Endpoint to, ClientResponse&& response);
   // Converts the results that the Raft node has delivered into Redis replies, and sends these to
   // the clients. Also executes commands that had to wait, for example until earlier commands had
@@ -157,18 +157,20 @@ class RedisServer final : public FrontEnd {
   const RedisCounts& counts() const { return counts_; }
 
  private:
-  // A TALLY command, such as TALLY.INCRBY, from its start until the client gets its reply. Replies
-  // must be sent in order, so a finished command stays here until all earlier ones have finished,
-  // too.
+  // The state of one TALLY command, such as TALLY.INCRBY, whose reply the client is waiting for.
+  // Replies must be sent in order, so the Slot of a finished command is kept until all earlier
+  // commands have finished, too.
   struct Slot {
     RedisVerb verb;
     Bits128 secret = {};  // only for TALLY.OPEN: the secret part of the new session's id
-    // Only for TALLY.OPEN: the client's IP address. Each address may hold only a limited number of
-    // sessions (see net/tcp/held_sessions.h). Empty if this client has no such limit.
+    // Only for TALLY.OPEN, which opens a session: the client's IP address. The server needs it to
+    // limit the number of sessions per address (see net/tcp/held_sessions.h). Empty if the client's
+    // sessions are not limited.
     std::optional<Origin> origin = {};
-    // Only for a TALLY.OUTCOME command that asks about an earlier increment by session and sequence
-    // number: a hash of the counter name in the command. Otherwise 0. If the increment was for a
-    // different counter, the hashes differ, and the client gets the error REUSED.
+    // TALLY.OUTCOME asks what happened to an earlier increment. This field is a hash of the counter
+    // name in that question. If it differs from the hash stored with the increment, the client has
+    // named the wrong counter, and gets the error REUSED. The field is 0 for other commands, and
+    // for a TALLY.OUTCOME that uses an idempotency key instead of a session.
     uint32_t name_hash = 0;
     // The outcome of the command, or empty if it is not finished.
     std::optional<Client::Done> done = {};
@@ -186,8 +188,8 @@ class RedisServer final : public FrontEnd {
     RedisServer& server;
     const uint32_t index;
     const uint64_t id;
-    // The client's IP address. It is stored here because waiting commands may need it after the
-    // client has disconnected, when the socket no longer reports it.
+    // The client's IP address. The socket no longer reports it once the client has disconnected,
+    // but commands that have not run yet may still need it. So it is stored here.
     Origin origin;
     ClientSlots::Slot slot;
     int fd;  // -1: closed, but other data structures still refer to this object
@@ -206,36 +208,40 @@ class RedisServer final : public FrontEnd {
     // True if the client has sent WATCH, which Tally does not support. EXEC, DISCARD and UNWATCH
     // reset the flag.
     //
-    // While it is set, EXEC fails, because the client may have sent its transaction before reading
-    // the error for WATCH, and may believe that WATCH protects it. MULTI must still succeed.
-    // Otherwise, the commands after it would run at once, outside any transaction.
+    // The client may send its transaction before it reads the error for WATCH. The transaction
+    // would then run without the protection that the client expects. So EXEC fails while this flag
+    // is set. Failing MULTI instead would not help: the commands after it would run at once,
+    // outside any transaction.
     bool relies_on_watch = false;
-    // The session in which this connection's commands were sent to the node, as an index into the
-    // pool of sessions (net/redis/session_pool.h). Valid only while is_busy() is true.
+    // Identifies the session that ensures that this connection's unfinished commands are executed
+    // only once. The value is an index into the server's pool of sessions, whose elements are
+    // called members (net/redis/session_pool.h). Valid only while is_busy() is true.
     uint32_t member = 0;
     // The number of the command in `slots[0]`. Commands are numbered consecutively, and each answer
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
     uint32_t first_slot = 0;
     size_t need = 0;  // `in` is incomplete until it has this many bytes; don't parse it before
-    // How many bytes the input buffer `in` held when the connection asked Raft to confirm that this
-    // node is up to date (a read index). The confirmation covers only the reads in these bytes. A
-    // later read needs a new one, or it could miss recent increments.
+    // Before it answers read commands such as GET, this node has the leader confirm that the local
+    // data is up to date. The confirmation is valid only for commands that had already arrived.
+    // They occupy the first `read_bytes` bytes of the input buffer `in`. A later read needs a new
+    // confirmation, or it could miss recent increments.
     size_t read_bytes = 0;
     Time read_by;           // reads that have no read index by this time get an error
     Time moved_at;          // while `blocked` is true: when the client last read or sent data
     size_t held_bytes = 0;  // the part of RedisServer::held_bytes_ that belongs to this connection
     // The commands that are waiting for an answer from the node:
     // - `bundle` holds ordinary commands such as INCR, which share one log entry.
-    // - `slots` holds commands such as TALLY.INCRBY, which are sent one by one.
+    // - `slots` holds commands such as TALLY.INCRBY. The client can repeat each of them separately,
+    //   so each is sent as a request of its own.
     //
-    // At any time, `bundle` or `slots` is empty.
+    // `bundle` and `slots` never hold commands at the same time.
     RedisBundle bundle;
     std::vector<Slot> slots;                   // in the order of the commands
     std::unique_ptr<Transaction> transaction;  // null: the client is not between MULTI and EXEC
     std::string in;                            // received commands that are not executed yet
-    // Replies that are not sent yet. New replies are appended to `out`. If the client reads too
-    // slowly and `out` reaches kReplyBlockBytes, its content moves to the end of `unread` as one
-    // block.
+    // A backlog of unsent replies, in blocks, for a client that reads too slowly. New replies are
+    // first written to `out`. When `out` holds kReplyBlockBytes and cannot be sent, its content is
+    // appended to this backlog as one block.
     std::vector<std::string> unread;
     std::string out;
     size_t unread_bytes = 0;  // the total size of all blocks in `unread`
@@ -251,10 +257,10 @@ class RedisServer final : public FrontEnd {
     kDone,  // the command was answered, or its execution has started
     kWait,  // nothing was done: the command must wait, and be tried again later
   };
-  // Tells execute_all() which of a client's read commands it may answer. A read must wait until
-  // this node has checked with the leader that it is up to date, or it could miss recent
-  // increments. A check counts only for commands that arrived before it. These are the first
-  // `read_bytes` bytes of the client's input.
+  // Tells execute_all() which of a client's read commands it may answer: only those in the first
+  // `read_bytes` bytes of the client's input. These commands arrived before this node asked the
+  // leader to confirm that the local data is up to date. Later reads must wait for a new
+  // confirmation, or they could miss recent increments.
   struct Allowance {
     size_t read_bytes = 0;
     bool failed = false;  // no read index was received in time: reply with errors
@@ -361,8 +367,8 @@ class RedisServer final : public FrontEnd {
   // (see RedisBundle::weight()).
   size_t under_way_ = 0;
   ClientSlots slots_;  // shares the allowed connections among IP addresses
-  // Answers from the node that are waiting to be handled. They arrive while the node is running, so
-  // they are only stored here until the next call of reply().
+  // Answers from the node that are not handled yet. The node delivers them in the middle of its own
+  // work, when it must not be interrupted. So they wait here until the next call of reply().
   std::vector<std::pair<Endpoint, ClientResponse>> responses_;
 
   // All open connections. The other data structures refer to a connection by its index in this
@@ -377,20 +383,19 @@ class RedisServer final : public FrontEnd {
   std::vector<uint32_t> scratch_;   // temporary list; kept here to reuse its memory
   Time turn_began_;                 // when the last reply() began to execute waiting commands
 
-  // The connections whose reads must wait for the next ReadIndexRequest, with which this node asks
-  // the leader how much of the log is committed. Only one such request is in flight at a time.
-  // Meanwhile, connections with new reads collect here.
+  // The connections that have reads for which no ReadIndexRequest is under way yet. (That request
+  // asks the leader how much of the log is committed.) Only one request is in flight at a time, so
+  // connections with new reads wait here until the next one is sent.
   std::vector<uint32_t> readers_;
-  // The connections whose reads depend on the ReadIndexRequest that was sent most recently. That
-  // request asks the leader how much of the log this node must apply before it may answer the
-  // reads.
+  // The connections for which the latest ReadIndexRequest was sent. That request asks the leader
+  // how far this node must apply the log before it may answer their reads.
   std::vector<uint32_t> asking_;
   // If the leader has not answered the last ReadIndexRequest by this time, the request is
   // considered lost, and the server sends another one. kNever: no answer is expected.
   Time answer_by_ = kNever;
-  // The log index that this node must apply before it may answer the reads in `asking_`. The leader
-  // sends it in answer to a ReadIndexRequest. Empty until that answer arrives, and again once the
-  // reads are answered.
+  // The leader's answer to the latest ReadIndexRequest. This node must apply the log up to this
+  // index before it answers the reads that waited for that request. The value is set when the
+  // leader's answer arrives, and cleared when those reads are answered.
   std::optional<LogIndex> read_index_;
   uint64_t question_ = 0;          // the request id of the last ReadIndexRequest
   Time ask_again_at_;              // after a failed ReadIndexRequest: when to send the next one

@@ -83,8 +83,8 @@ void RedisServer::flush_one(Connection& connection) {
   connection.blocked = connection.has_replies();
   watch_right(connection);
   settle_memory(connection);
-  // The server pauses a client's commands while too many of its replies are unsent. There may be
-  // fewer of them now, so try to continue with the commands.
+  // The server stops executing a client's commands while too many replies are unsent. The loop
+  // above may have sent some replies, so resume the client if its next command is ready to run.
   const bool waits = connection.reads || connection.is_busy();
   const bool has_command = !connection.in.empty() && connection.in.size() >= connection.need;
   if (!waits && has_command) resume(connection);

@@ -9,8 +9,9 @@ namespace tally {
 namespace {
 
 constexpr uint64_t kOperationsPerSession = kSessionWindow - 1;
-// choose() prefers sessions with at most this many operations in flight. This is half of what a
-// session allows, so such a session has room for several more.
+// choose() prefers sessions with at most this many operations in flight, which is half of the
+// maximum. A client often starts several operations in the chosen session, and would have to wait
+// if the session became full.
 constexpr uint64_t kRoomyCount = kOperationsPerSession / 2;
 
 // If a request has no answer after this time, the session sends it again. This is necessary because

@@ -36,14 +36,16 @@ class SessionPool {
  public:
   explicit SessionPool(const SessionPoolConfig& config);
 
-  // Chooses a session for a client's next increments, and returns its index in the pool. Increments
-  // that share a session are sent in the order in which they were started. Returns nullopt if no
-  // session has room for another operation, and the pool may not open a new session.
+  // Chooses a session for a client's next increments, and returns its index in the pool. A session
+  // sends increments in the order in which they were started, so use the same session for
+  // increments that must stay in order. Returns nullopt if every session has its maximum number of
+  // unfinished operations, and the pool may not open another session.
   std::optional<uint32_t> choose();
-  // Returns true if the session with the index `member` can start another operation.
+  // Returns true if a session can start another operation. `member` is the session's index in this
+  // pool, as returned by choose(). It has nothing to do with the members of a Raft group.
   bool has_room(uint32_t member) const { return members_[member].client->has_room(); }
-  // Starts an operation in the session `member`. When the operation has ended, dones() contains its
-  // result with the same `operation_id`.
+  // Starts an operation in a session of this pool. `member` is the index that choose() returned.
+  // When the operation has ended, dones() contains its result with the same `operation_id`.
   // REQUIRES: has_room(member).
   void start(Time now, uint32_t member, uint64_t operation_id, Client::Operation operation);
   void on_response(Time now, uint32_t member, const ClientResponse& response);
@@ -51,8 +53,8 @@ class SessionPool {
   void wake(Time now);
   Time due() const { return due_; }
 
-  // Calls take(member, ClientRequest&&) for every request that must be sent. `member` is the index
-  // of the request's session. Within each session, the oldest request comes first.
+  // Calls take(session_index, ClientRequest&&) for every request that must be sent. Within each
+  // session, the oldest request comes first.
   template <class Take>
   void take_sends(Take take) {
     for (const uint32_t member : touched_) {
@@ -82,8 +84,9 @@ class SessionPool {
   };
   bool is_roomy(uint32_t member) const;
   size_t member_count_max() const;
-  // Collects new requests, results and timeouts from members_[member].client. Call this each time
-  // after calling a method of that client.
+  // Updates the pool after one session's Client object was used: moves its results to `dones_`,
+  // lists the session in `touched_` if it has requests to send, and updates `due_`. `member` is the
+  // session's index. Call this function after every call that changes a Client object.
   void after(uint32_t member);
 
   SessionPoolConfig config_;

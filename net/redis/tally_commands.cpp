@@ -1,5 +1,5 @@
-// The commands of RedisServer (net/redis/redis_server.h) that only Tally has, such as TALLY.INCRBY.
-// With them, a client can safely repeat an increment, and can ask for the outcome of an increment.
+// The part of RedisServer (net/redis/redis_server.h) that executes Tally's own commands, such as
+// TALLY.INCRBY. These commands let a client safely repeat an increment, or ask for its outcome.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -125,10 +125,12 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     return std::string(kNotAnInteger);
   }
   if (increments) {
-    // If the increment uses a session, ask the cluster to remember a hash of the counter's name
-    // along with the result. TALLY.OUTCOME can then detect a client that asks about this increment
-    // but names the wrong counter. An increment with an idempotency key needs no hash, because
-    // counter_key() adds the name to the key.
+    // A client can later ask for the result of this increment with TALLY.OUTCOME, and might name
+    // the wrong counter. To detect this mistake, have the cluster store a hash of the counter's
+    // name with the result.
+    //
+    // Only increments in a session need the hash. The others are identified by an idempotency key,
+    // to which counter_key() adds the counter's name.
     increment.wants_name_hash = session.has_value();
     execute.command = increment_command(increment);
   } else if (increment.lower || increment.upper) {
@@ -149,9 +151,10 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     execute.identity = keyed;
     return {};
   }
-  // The argument FIRST is the lowest sequence number for which the client still needs an answer.
-  // The cluster deletes its stored answers for lower numbers. TALLY.INCRBY requires FIRST, so that
-  // answers do not pile up. For TALLY.OUTCOME, FIRST defaults to 1, which deletes nothing.
+  // A client numbers its increments, and the cluster stores their answers in case one is repeated.
+  // With the argument "FIRST 7", the client says that the answers before number 7 can be deleted.
+  // TALLY.INCRBY requires FIRST, so that answers do not pile up. For TALLY.OUTCOME, FIRST defaults
+  // to 1, which deletes nothing.
   if (!increments && !first) first = 1;
   if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
   if (*first < 1 || *sequence < *first) {
@@ -341,9 +344,9 @@ void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
     return fail(connection, kOtherCounter);
   }
   put_array(connection.out, 3);
-  // The cluster forgets idempotency keys after a while, so an unknown key may belong to an
-  // increment that was applied long ago. For such a key, answer "not_found" and not
-  // "never_applied".
+  // "never_applied" promises that the increment was never applied. The server cannot promise this
+  // for an increment with an idempotency key, because the cluster forgets keys after a while. So if
+  // the cluster has no record of the key, the answer is only "not_found".
   put_bulk(connection.out, applied   ? "applied"
                            : refused ? "refused"
                            : by_key  ? "not_found"

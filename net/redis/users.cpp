@@ -89,8 +89,8 @@ std::string apply(std::string_view word, RedisUser& user) {
                                       "sanitize-payload", "skip-sanitize-payload"}) {
     if (word == same) return {};
   }
-  // Quote the word in the error message only if it looks like a rule. Any other word may be a
-  // password, which must not appear in the node's text log.
+  // Quote the word in the error message only if it looks like a Redis access rule, such as "+get".
+  // Any other word may be a password, which must not appear in the node's text log.
   const bool is_rule = std::string_view("~&+-%").find(word.front()) != std::string_view::npos;
   return fmt::format(
       "{} is not supported. A user has: on or off, nopass or # and the SHA-256 of a password, "

@@ -10,17 +10,16 @@ namespace {
 // batch. Most waits end much earlier. A limit of half a millisecond proved too short on busy
 // processors.
 constexpr Duration kGatherMax = std::chrono::milliseconds(2);
-// The largest number of client connections that the leader waits for. After answering clients, it
-// waits briefly for their next requests, in order to write them to disk together. If it has
-// answered on more connections than this, the wait would take too long, so the leader skips it.
+// After answering clients, the leader waits briefly for their next requests, to write them to disk
+// together. It skips this wait if it has answered more than this many clients, because waiting for
+// all of them would take too long. Clients that share a connection count as one.
 constexpr size_t kAnsweredMax = 24;
-// After a commit, the leader waits briefly for more requests, to write them to disk together. A
-// wait is useless if fewer requests arrive than were just committed. After this many useless waits
-// in a row, the leader waits only occasionally (see kSkippedMax).
+// After committing n requests, the leader waits briefly for n new ones, to write them to disk
+// together. If fewer arrive, the wait counts as useless. After this many useless waits in a row,
+// the leader waits only occasionally (see kSkippedMax).
 constexpr uint64_t kMissedMax = 8;
-// After a commit, the leader normally waits briefly for more requests. If that has repeatedly been
-// useless, the leader skips the waits, except for one in every kSkippedMax. That one shows whether
-// waiting helps again.
+// If waiting for a larger batch has repeatedly been useless, the leader mostly stops doing so. It
+// still waits once every kSkippedMax commits, to find out whether waiting helps again.
 constexpr uint64_t kSkippedMax = 64;
 
 }  // namespace
@@ -42,8 +41,9 @@ void Batching::on_turn(const Turn& turn) {
   }
   deaf_until_ = Time::min();
   const Time batch_began = std::exchange(batch_began_, kNever);
-  // If the batch that has just been committed had only one command, there is probably just one
-  // active client. Waiting to collect a larger batch would only delay that client's next request.
+  // Do not wait for more requests if no batch has just been committed. Do not wait after a batch
+  // with a single command either: there is probably just one active client, and waiting would only
+  // delay its next request.
   if (batch_began == kNever || applied_count < 2) return;
   if (turn.answered_count == 0 || turn.answered_count > kAnsweredMax || !take_chance()) return;
   wanted_ = applied_count;

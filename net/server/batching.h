@@ -36,9 +36,9 @@ class Batching {
     Time began;
     Time ended;
     bool heard;  // the server has read from clients in this iteration
-    // Roughly how many clients were answered in this iteration of the event loop, and so may soon
-    // send another request. It is the number of connections that had something to send, plus the
-    // number of answers to requests that other nodes had forwarded.
+    // Roughly how many clients the server answered in this iteration of the event loop. These
+    // clients may soon send another request. Each connection on which the server sent answers
+    // counts as one client. So does each answer to a request that another node had forwarded.
     size_t answered_count;
     bool leads;              // this node is the leader, and is not handing over leadership
     LogIndex last;           // the index of the last log entry
@@ -59,18 +59,17 @@ class Batching {
   // either it has enough of them, or the time is up. `kept` is the number of requests collected so
   // far.
   bool is_over(Time now, uint64_t kept) const { return kept >= wanted_ || now >= keeps_until_; }
-  // If the server is holding back requests, it must pass them to Raft at this time at the latest.
-  // kNever if it is not holding back any requests.
+  // Returns the deadline by which the server must pass the requests that it is holding back to
+  // Raft. Returns kNever if the server is not holding back requests.
   Time keeps_until() const { return keeps_until_; }
-  // Must be called when the server stops collecting requests for a batch, and passes them to Raft.
-  // `kept` is the number of requests that it has collected.
+  // Ends the wait for a larger batch. The server must call this function when it passes the
+  // collected requests to Raft. `kept` is the number of these requests.
   void release(uint64_t kept);
 
  private:
-  // Called after a commit. Returns true if the leader should wait briefly for more requests, so
-  // that it can write them together. This is normally the case. But if many waits in a row have
-  // brought too few requests, only every 64th call returns true, to test whether waiting helps
-  // again.
+  // Called after a commit. Returns true if the leader should wait briefly for more requests, to
+  // write them to disk together. If the last several waits were all useless, this function returns
+  // false instead. It still returns true once in 64 calls, to test whether waiting helps again.
   bool take_chance();
 
   Time deaf_until_ = Time::min();
@@ -80,9 +79,9 @@ class Batching {
   uint64_t wanted_ = 0;         // the number of requests to wait for; 0: do not wait
   Time keeps_until_ = kNever;
   uint64_t missed_count_ = 0;  // consecutive waits in which fewer than wanted_ requests arrived
-  // After a commit, the leader normally waits for more requests. It skips these waits if they have
-  // been useless many times in a row. This variable counts the skipped waits. When it reaches 64,
-  // the leader tries waiting again.
+  // After a commit, the leader normally waits for more requests, to write them to disk together. If
+  // too few requests arrive many times in a row, it starts to skip these waits. This variable
+  // counts the skipped waits. When the count reaches 64, the leader tries waiting again.
   uint64_t skipped_count_ = 0;
 };
 

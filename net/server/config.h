@@ -66,8 +66,8 @@ struct ServerOptions : NodeLimits {
   uint64_t connection_count_max = 20'000;  // maximum number of clients on each port
   // How many clients from one IP address may be connected to each port. 0: no limit.
   //
-  // Even with 0, one address cannot keep other clients out. If a new client finds all of a port's
-  // connections in use, the node closes one from the address that has the most.
+  // When a port is full, the node makes room for a new client by closing a connection of the
+  // address with the most connections. So even with 0, one address cannot keep other clients out.
   uint64_t address_connection_count_max = 0;
   std::string commit;                    // the git commit from which the program was built
   uint16_t wire_version = kWireVersion;  // newest message format that this node uses
@@ -77,18 +77,19 @@ struct ServerOptions : NodeLimits {
   // A node with a higher priority takes over leadership from a node with a lower priority, as soon
   // as its log has caught up with the log of the leader.
   uint64_t priority = 1;
-  // Lets the leader answer reads without asking its followers. Each committed entry allows this
-  // until half of this duration has passed since the entry was appended. Reads are then faster, but
-  // may return old values if a node's clock is wrong. 0: the leader always asks. See
-  // RaftConfig::lease.
+  // Lets the leader answer reads faster, without asking its followers. If `lease` is 1 s, the
+  // leader may do so for 0.5 s after appending an entry, once the entry is committed. The other
+  // half is a safety margin for inexact clocks. If a clock is badly wrong, reads may return old
+  // values. 0: the leader always asks. See RaftConfig::lease.
   Duration lease = Duration(0);
-  // The maximum number of sessions that clients from one IP address can open at this node. With the
-  // default, even an address that uses seven nodes gets only 84,000 of the cluster's 100,000
-  // sessions.
+  // The maximum number of sessions that clients from one IP address can open at this node. The
+  // default keeps one address from using up all 100,000 sessions of the cluster, even in a large
+  // cluster: 7 nodes allow it only 7 * 12,000 = 84,000.
   uint64_t address_session_count_max = 12'000;
   uint64_t segment_bytes = uint64_t{64} << 20;  // the size of each log file
-  // Is told when the leader of the first group changes, or null. It comes from the program's code
-  // (see serve()), so it has no flag.
+  // The object to notify when the leader changes, or null. If the process hosts several Raft
+  // groups, only the first group notifies it. It is set in code (see serve()), not by a
+  // command-line flag.
   LeaderListener* leader_listener = nullptr;
 };
 
@@ -99,8 +100,8 @@ struct ServerOption {
   std::string name;
   std::string value;  // the placeholder for the value in the help text, such as "MS"
   std::string help;
-  // The member of ServerOptions that stores the value. Values of type Duration are given in
-  // milliseconds.
+  // Points to the member of ServerOptions that stores this option's value. If the member is a
+  // Duration, the user gives the value in milliseconds.
   std::variant<NodeId ServerOptions::*, std::string ServerOptions::*, bool ServerOptions::*,
                uint64_t ServerOptions::*, Duration ServerOptions::*,
                std::vector<PeerAddress> ServerOptions::*>
@@ -134,8 +135,8 @@ using OptionPlaces = std::map<std::string, std::string, std::less<>>;
 // positions of these values in the file to `places`. Returns an empty string on success, and
 // otherwise an error message such as "FILE:LINE:COLUMN: heartbeat_ms: what is wrong".
 std::string load_config(const std::string& path, ServerOptions& options, OptionPlaces& places);
-// Like load_config(), but parses `text` instead of reading a file. `path` only supplies the file
-// name for error messages and for the positions that are stored in `places`.
+// Like load_config(), but parses `text` instead of reading a file. `path` is only used as the FILE
+// in "FILE:LINE:COLUMN", both in error messages and in `places`.
 std::string parse_config(const std::string& text, const std::string& path, ServerOptions& options,
                          OptionPlaces& places);
 

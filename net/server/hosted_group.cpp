@@ -23,27 +23,26 @@ namespace {
 // How often a node tells its peers how far its log has grown. If the node later loses the end of
 // its log, it finds this out from its peers at its next start.
 constexpr Duration kTellProgress = std::chrono::seconds(1);
-// At least this often, the node saves in the file named NODE how many batches it and each of its
-// peers have written to their logs. If a log later shows a lower number, it has lost entries.
+// Each node counts the writes to its log, which are called batches. At least this often, a node
+// saves its own count and its peers' counts in the data directory's file "NODE". If a log later has
+// fewer batches than were saved, it has lost entries.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// When a peer starts or stops, the node waits this long. Then it saves in the file NODE how often
-// each node has written to its log. The wait gives a restarted peer time to report this number.
-//
-// The saved numbers help to detect a node that starts from an old backup. They are saved at these
-// moments because backups are often made while a node is stopped.
+// Backups are often made while a node is stopped, and only up-to-date write counts reveal that a
+// log comes from an old backup. So when a peer stops or starts, this node saves the write counts of
+// all logs early, after this delay. The delay gives a restarted peer time to report its count.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
-// If the leader does not need a follower for a quorum, it may wait this long before it sends new
-// entries to it. The follower then gets many entries at once, and syncs its disk less often. The
-// wait must be short: if another follower fails, commits suddenly depend on the delayed one.
+// If the leader can commit with its faster followers alone, it may delay new entries for a slower
+// follower by up to this time. That follower then gets many entries at once, and syncs less often.
+// The delay must be short: if a faster follower fails, commits suddenly depend on the slower one.
 constexpr Duration kDeferral = std::chrono::milliseconds(5);
 // The maximum number of connections to the HTTP port on which clients read and write records. This
 // many connections need at most about 200 MB for requests and answers.
 constexpr uint64_t kHttpConnectionsMax = 1000;
-// With several groups, the size of a log file is --segment-bytes divided by the number of groups.
-// This saves space, because even an empty log file takes up its full size on disk. A result below
-// this minimum is raised to the minimum, or to --segment-bytes if that is smaller.
+// The minimum size of a log file in a process with several Raft groups. Even an empty log file
+// takes up its full size on disk, so such a process divides --segment-bytes by the number of
+// groups. If --segment-bytes itself is below this minimum, it is used unchanged.
 constexpr uint64_t kDividedSegmentBytesMin = uint64_t{1} << 20;
 
 const char* role_text(const Raft& raft) {
@@ -124,16 +123,16 @@ std::string lock_directory(PosixDisk& disk, const std::string& path) {
 
 // Returns true if the request contains a command with more than one counter operation.
 //
-// Only the node's own Redis server may send such commands, because their replies are long. Every
-// node stores each reply until the sender confirms that it has arrived. So an outside client could
-// fill the memory of all nodes by never confirming.
+// Such a command has a long reply, and every node keeps each reply in memory until the client
+// confirms receiving it. A client that never confirms could thus fill the memory of all nodes. So
+// only the node's own Redis server may send such commands.
 bool has_several_operations(const ClientRequest& request) {
   const Bytes* command = command_in(request);
   if (command == nullptr) return false;
   std::string_view rest = command->view();
   Increment first;
-  // Treat a command whose first operation is invalid as a single operation. The caller then passes
-  // it on to the node, which refuses it with a precise error message.
+  // If the first operation is invalid, return false, so that the caller lets the request through.
+  // The node then refuses it with a more precise error message.
   if (rest.empty() || !take_operation(rest, first)) return false;
   return !rest.empty();  // take_operation() has removed the first operation
 }
@@ -188,8 +187,9 @@ HostedGroup::~HostedGroup() {
 // ---- Starting and stopping ----
 
 void HostedGroup::undo_first_start() {
-  // The start has failed. If it was the node's first start, delete the file NODE, so that the
-  // operator can try again with other options. But keep the file in two cases:
+  // The start has failed. A first start records options such as --id in the data directory's file
+  // "NODE", and later starts must match them. So delete a newly created file, to let the operator
+  // try other options. But keep the file in two cases:
   // - A peer may already know the data directory's random id, which this file stores. With a new
   //   id, this node would be refused as if its disk had been wiped.
   // - The node may already have written to its log.
@@ -294,9 +294,9 @@ std::string HostedGroup::start_node() {
   node_->start();
   disk_->deliver();
   if (!node_->running()) {
-    // The start may have failed because of a wrong --groups option, such as "records" for a group
-    // that has stored counters. To the node, the stored data then looks as if a newer release had
-    // written it. So add a hint to check the option.
+    // The option --groups says which kind of data each group stores. If it names the wrong kind,
+    // the node cannot parse its stored data, and wrongly blames a newer release for writing it. So
+    // add a hint to check the option.
     return fmt::format("{}: {}{}", directory_, node_->message(),
                        options_.groups.empty()
                            ? ""
@@ -370,9 +370,9 @@ Time HostedGroup::deadline(bool hears_clients) const {
 void HostedGroup::begin_turn(Time at, bool had_events) {
   if (disk_->has_news()) disk_->deliver();
   if (at >= transport_->deadline()) transport_->on_time(at);
-  // Run the node only if it may have something to do. Most incoming messages set `has_news_`, but
-  // Redis and HTTP requests do not. So if the group has a Redis or HTTP server, run the node after
-  // every event.
+  // Call step() only if the node may have something to do. Most incoming messages announce this by
+  // setting `has_news_`. Redis and HTTP requests do not, so any socket event could be such a
+  // request. A group with a Redis or HTTP server therefore calls step() after every event.
   has_stepped_ = has_news_ || disk_->delivered_count() != seen_disk_count_ ||
                  (had_events && !front_ends_.empty()) ||
                  at >= std::min({node_deadline_, front_end_deadline(), batching_.keeps_until()});
@@ -398,8 +398,8 @@ void HostedGroup::end_turn(Time at, bool heard_clients, size_t answered) {
                      .applied_count = node_->applied_count()});
 }
 
-// Returns the earliest deadline of the group's Redis and HTTP servers. The next step of the node
-// must begin by then.
+// Returns the earliest time at which the group's Redis or HTTP server has work to do, such as
+// handling a timeout. step() runs this work, so it must be called by then.
 Time HostedGroup::front_end_deadline() const {
   Time deadline = kNever;
   for (const FrontEnd* front_end : front_ends_) {
@@ -418,10 +418,10 @@ std::string HostedGroup::step(Time at) {
     kept_.clear();
   }
   node_->wake();
-  // Tell the node about finished disk writes now, so that it can start its sync without delay.
-  // Small writes have already finished, because they only copy data into the page cache. Then wake
-  // the node again as soon as possible, because it may have more to write, such as the next piece
-  // of a snapshot.
+  // The node may just have made small writes. They finish at once, because they only copy data into
+  // the page cache. deliver() reports them to the node, which can then start its sync without
+  // delay. If anything was reported, schedule the next step at once: the node may have more to
+  // write, such as the next piece of a snapshot.
   if (disk_->deliver()) node_deadline_ = std::min(node_deadline_, at);
   if (!node_->running()) return fmt::format("the node stops: {}", node_->message());
   const std::string error = after_step();
@@ -430,13 +430,13 @@ std::string HostedGroup::step(Time at) {
   return {};
 }
 
-// Updates the metrics, the text log and the data directory's file NODE after a step of the node.
+// Updates the metrics, the text log and the data directory's file "NODE" after a step of the node.
 // Returns an empty string, or an error message if the node must stop.
 //
 // Must be called before the step's messages are sent, for two reasons:
-// - If the node turns out to have started from an outdated backup, it must send nothing.
-// - Before other nodes rely on this node's log, NODE must record that the log exists, so that its
-//   loss would be noticed.
+// - This function checks whether the node runs on an outdated backup. If so, it must send nothing.
+// - After the first write to the log, this function notes in "NODE" that a log exists. Peers must
+//   not rely on the log before then, because a lost log would look like one that was never written.
 std::string HostedGroup::after_step() {
   const Time at = now();
   metrics_.on_step(at, *node_, !kept_.empty());
@@ -465,8 +465,8 @@ std::string HostedGroup::after_step() {
   first_start_ = first_start_ && batch == 0;
   if (transport_->known_batch() > batch) {
     // A peer remembers that this node's log was once longer than it is now, so entries are missing.
-    // The other nodes can repair the log, but only after this node has restarted. So stop it with
-    // an error.
+    // The other nodes can repair the log, but a repair begins only when a node opens its log at
+    // startup. So stop this node with an error that asks for a restart.
     return fmt::format(
         "the data directory {} is an older copy, or the end of its log is damaged or missing: "
         "another node remembers that more was written to it. Start this node again, and the others "
@@ -486,10 +486,10 @@ std::string HostedGroup::after_step() {
   return node_file_.begin_storing_batches();
 }
 
-// If the group's members have changed, tells the transport, and saves them in the file named NODE.
-// They are saved there because a restarting node connects to its peers before it reads its log.
-// Returns an empty string on success, and otherwise an error message. After an error, the node must
-// stop.
+// If the group's members have changed, passes the new list to the transport, and saves it in the
+// data directory's file "NODE". A restarting node needs this copy to find its peers, because it
+// connects to them before it reads its log. Returns an empty string on success, and otherwise an
+// error message. After an error, the node must stop.
 std::string HostedGroup::follow_members() {
   const Raft& raft = node_->raft();
   std::vector<Member> members = raft.reachable_members();
@@ -560,8 +560,8 @@ void HostedGroup::refuse(const Envelope& request, Outcome outcome, Reason reason
   transport_->send({request.to, request.from, std::move(refusal)});
 }
 
-// Passes a client's request to the node. While `batching_` is collecting a larger batch, a write
-// request is held back in `kept_` instead.
+// Passes a client's request to the node. But the leader sometimes waits for more write requests, to
+// put them all into one disk write. During this wait, a write request is stored in `kept_` instead.
 void HostedGroup::take_request(Envelope&& envelope) {
   has_news_ = true;
   if (batching_.keeps() && !is_read(std::get<ClientRequest>(envelope.message))) {
@@ -611,8 +611,8 @@ std::string HostedGroup::on_members_command(const net::MembersCommand& command) 
     std::vector<Member> members;
     for (const net::Member& message : messages) {
       Member member = from_message(message);
-      // Each member's data directory has an id, which clients do not know. For current members,
-      // fill it in here.
+      // The client sends each member without the id of its data directory, because clients do not
+      // know these ids. If the member is already in the group, copy the id from the current list.
       const Member* current = node_->raft().members().find(member.id);
       if (current != nullptr && member.directory_id == 0) {
         member.directory_id = current->directory_id;
@@ -659,8 +659,8 @@ void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
     failure_ = error;
     return;
   }
-  // Keep running if a peer does not host this group. This is normal while an operator adds the
-  // group to a cluster, because the nodes are restarted one after the other.
+  // A peer that does not host this group refuses the handshake, but this node need not stop. To add
+  // a group, an operator restarts the nodes one by one, so some peers get the group later.
   if (refusal == net::REFUSAL_GROUP && !is_alone()) return;
   // If this node was started with --join, keep running despite the refusal. Peers normally refuse
   // such a node until they learn that the group has added it.
@@ -679,8 +679,9 @@ void HostedGroup::hand_over() {
   if (!started_) return;
   has_news_ = true;
   handing_over_ = node_->raft().is_leader() && node_->raft().members().voter_count() > 1;
-  // This node is about to stop, so give it the lowest priority. Otherwise, the next leader might
-  // see that this node has a higher priority, and hand leadership straight back.
+  // A leader hands leadership over to any node with a higher priority. This node is about to stop,
+  // so it takes the lowest priority. Otherwise, the next leader might hand leadership straight
+  // back.
   node_->set_priority(0);
   if (handing_over_) node_->request_transfer(kNoNode);
 }
@@ -727,9 +728,9 @@ void HostedGroup::on_status_request(net::Status& status) {
     out.clear_directory_id();
   }
   status.set_changing_members(raft.is_changing_members());
-  // Report the directory id only while this node waits to be added to the group. has_joined() alone
-  // is not enough to tell this: it can be false just after a restart, even for a node that was
-  // added long ago. So also ask node_file_, which keeps the list of members on disk.
+  // The command that adds a node to the group needs the node's directory id, so report the id while
+  // this node waits to be added. Just after a restart, has_joined() can be false even if the node
+  // was added long ago. So also check the list of members that node_file_ keeps on disk.
   if (!raft.has_joined() && node_file_.waits()) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());

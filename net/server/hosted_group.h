@@ -60,23 +60,26 @@ class HostedGroup final : private Clock,
   std::string start_redis();
   std::string start_records();
   std::string start_node();
-  // Cleans up after a failed start. If it was the node's first start, deletes the new file NODE, so
-  // that the operator can try again with other options. The file is kept if a peer may already know
-  // this node, or if the node may have written to its log.
+  // Cleans up after a failed start. A first start records options such as --id in the data
+  // directory's file "NODE". This function deletes a newly created file, so that the operator can
+  // try other options. The file is kept if a peer may already know this node, or if the node may
+  // have written to its log.
   void undo_first_start();
 
-  // Returns the time by which the event loop must wake up for this group. `hears_clients` is false
-  // while the server has paused reading from clients. In that case, the deadlines of the Redis and
-  // HTTP servers are ignored.
+  // Returns the next time at which this group has work to do. The event loop must not sleep longer.
+  // `hears_clients` is false while the server lets requests pile up unread, to write more of them
+  // at once. The timeouts of the Redis and HTTP servers are then ignored.
   Time deadline(bool hears_clients) const;
-  // Runs the node once, if it may have something to do. `had_events` is true if this iteration of
-  // the event loop has had any event, even one for another Raft group in this process.
+  // Lets the node execute one step, unless nothing has arrived for it and no timeout has expired.
+  // `had_events` is true if any file descriptor was ready in this iteration of the event loop. A
+  // group with a Redis or HTTP server then always executes a step, because a request may have come.
   void begin_turn(Time at, bool had_events);
-  // Ends an iteration of the event loop: sends the replies to Redis and HTTP clients, and updates
-  // `batching_`, which decides how long to collect requests for one disk write.
+  // Ends an iteration of the event loop by sending the replies to Redis and HTTP clients.
   //
-  // Call Port::flush() first. Pass its result, the number of connections that were sent something,
-  // as `answered`. `heard_clients` is false if the server had paused reading from clients.
+  // The arguments are passed on to `batching_`, which decides how long to collect requests for one
+  // disk write. `heard_clients` is true if the server was reading from clients in this iteration.
+  // `answered` is the number of connections that got an answer.
+  // REQUIRES: Port::flush() was called first, and `answered` is its result.
   void end_turn(Time at, bool heard_clients, size_t answered);
   Time deaf_until() const { return batching_.deaf_until(); }
   // Returns an error message if the group cannot continue, and otherwise an empty string. After an
@@ -89,8 +92,8 @@ class HostedGroup final : private Clock,
   // and is_handing_over() returns true until this has succeeded or failed.
   void hand_over();
   bool is_handing_over() const { return handing_over_; }
-  // Saves how far the logs of this node and its peers have grown, in the data directory's file
-  // "NODE". Call this just before the process ends.
+  // Saves the number of writes to each node's log in the data directory's file "NODE". These
+  // numbers later reveal if a log has lost entries. Call this just before the process ends.
   void close();
 
   // Must be called when the options of the process have changed.
@@ -170,9 +173,9 @@ class HostedGroup final : private Clock,
   Time node_deadline_ = kNever;
   Batching batching_;
   std::vector<Envelope> kept_;  // requests that batching_ holds back, in the order of their arrival
-  // Counts the answers, in this iteration of the event loop, to client requests that other nodes
-  // have forwarded to this one. These clients may soon send their next requests, so `batching_`
-  // uses the count to decide whether to wait for them.
+  // How many forwarded client requests this node has answered in this iteration of the event loop.
+  // Each answered client may soon send another request. So the count helps `batching_` to estimate
+  // how many requests to wait for before the next disk write.
   size_t forwarded_answer_count_ = 0;
   std::unique_ptr<RedisServer> redis_;  // null: not started yet, or Redis clients are not served
   std::unique_ptr<RecordsServer> records_;  // null: not started yet, or no records are served

@@ -164,9 +164,9 @@ class HttpServer::Client final : private Watcher {
       return end();
     }
     answer_ = {};
-    // The client's next request may already be in `received_`. Then no more input may ever come, so
-    // wait for the socket to be writable instead. A socket is almost always writable, so on_ready()
-    // is called at once and handles the request.
+    // If `received_` already holds the client's next request, on_ready() must run again to handle
+    // it. Waiting for EPOLLIN could hang, because the client may have nothing more to send. So wait
+    // for EPOLLOUT instead: a socket is almost always writable, so on_ready() is called at once.
     watch(received_.empty() ? EPOLLIN : EPOLLOUT);
   }
 

@@ -47,14 +47,15 @@ class Metrics {
  public:
   // Must be called for each request that arrives. `of_client` is false if another node has
   // forwarded the request. `now` is a function that reads the clock. To save time, the clock is
-  // read only for the first request since the last on_step() in which `kept` was false.
+  // read only once per batch of requests, when the first request arrives.
   template <class Clock>
   void on_request(bool of_client, const Clock& now) {
     request_count_ += of_client;
     if (received_count_++ == 0) received_at_ = now();
   }
-  // Must be called after each step of the node. `kept` is true if the server holds back requests to
-  // collect a larger batch (net/server/batching.h).
+  // Updates the metrics from the state of `node`. Must be called after each step of the node.
+  // `kept` is true if the server has kept requests back, to write more at once
+  // (net/server/batching.h).
   void on_step(Time now, const Node& node, bool kept);
   // Records the latency of the commands that were just answered. Must be called each time the
   // server has sent the node's answers to the clients.

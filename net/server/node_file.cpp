@@ -38,10 +38,10 @@ constexpr std::string_view kRemedy =
 // The size of the signatures that prove_batch() creates. A signature is the first half of an
 // HMAC-SHA256. These 128 bits are enough to prevent guessing.
 constexpr size_t kProofBytes = 16;
-// Peers tell a starting node how many writes its log once had, and the node normally checks this
-// count with its secret key. Data directories from older releases have no key. The node then
-// believes the count unless it exceeds the node's own count by more than this constant. No real log
-// grows that much.
+// To detect lost entries, a starting node asks its peers how many writes its log once had. It
+// normally believes only a count that it has signed itself. But data directories from older
+// releases have no signing key. The node then believes any count up to its own count plus this
+// constant. No real log grows that much.
 constexpr uint64_t kUnprovenBatchesMax = uint64_t{1} << 48;
 
 // Returns a new secret key for the file.
@@ -121,8 +121,8 @@ std::string NodeFile::load(const std::string& directory) {
   const size_t end = text.rfind(kChecksumPrefix);
   const bool has_checksum = end != std::string::npos;
   const bool intact = has_checksum && text.substr(end) == checksum_line(text.substr(0, end));
-  // If the file has another release's format, say so instead of calling it damaged. This includes
-  // files without a checksum, because old formats had none.
+  // If the file has another format version, report the version instead of calling the file damaged.
+  // Do so even if the checksum is missing, because old formats had no checksum.
   if (parsed && content.version() != kVersion && (intact || !has_checksum)) {
     return fmt::format("{}: format {}, this program reads {}; run the release that wrote it", path,
                        content.version(), kVersion);
@@ -326,9 +326,9 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
 std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
-  // Also mark the other members that the log names as left behind, so that this node will refuse
-  // them. The loop over content_.peers() may have missed some, because content_ records only
-  // committed changes of the members.
+  // Also add the other nodes in `members` to the `left_behind` list, so that this node will refuse
+  // them. The loop above may have missed a new member: `members` comes from the log and includes
+  // uncommitted changes, but this file records only committed ones.
   for (const Member& member : members) {
     const bool is_other = member.id != self.id && member.directory_id != 0;
     if (is_other) content.add_left_behind(member.directory_id);

@@ -39,16 +39,15 @@ Member from_message(const net::Member& message);
 
 // Returns true if `directory` contains a file NODE.
 bool has_node_file(const std::string& directory);
-// Returns the directory that holds the files of `group`. Normally, this is `data` itself. But a
-// process that hosts several groups gives each group a subdirectory, `data`/`group`. The
-// subdirectory is returned if it contains a file named NODE, and `data` does not.
+// Returns the directory that holds the files of `group`. A process with one group uses `data`
+// itself, and a process with several groups uses `data`/`group`. This function picks the directory
+// that contains a file named "NODE". If both or neither do, it returns `data`.
 std::string find_group_directory(const std::string& data, const std::string& group);
 
 class NodeFile {
  public:
-  // Reads the file NODE in `directory`. Returns an empty string on success, and otherwise an error
-  // message. If the file does not exist, this is not an error, and exists() returns false
-  // afterwards.
+  // Reads the file named "NODE" in `directory`. Returns an empty string on success, and otherwise
+  // an error message. A missing file is not an error: exists() then returns false.
   std::string load(const std::string& directory);
   bool exists() const { return content_.version() != 0; }
 
@@ -58,16 +57,16 @@ class NodeFile {
   // REQUIRES: !exists().
   std::string create(const Identity& identity, const std::string& cluster, const std::string& group,
                      const std::vector<uint64_t>& voters);
-  // Deletes the file NODE, to undo a first start that has failed. This is allowed only if no peer
-  // can have stored the id of this data directory yet. The next start creates a new id, which such
-  // a peer would refuse.
+  // Deletes the file, to undo a first start that has failed. The next start then gives the data
+  // directory a new random id. A peer that knows the old id would refuse this node, so call this
+  // only if no peer has seen the old id.
   void remove();
   // Checks that this data directory belongs to the node `identity`. Returns an empty string if so,
   // and otherwise an error message.
   //
-  // Also checks that `voters`, the node ids in --peers, are the same as at the first start. If the
-  // nodes disagreed about the voters, they could elect two leaders. This check is skipped once the
-  // members of the group have been changed.
+  // `voters` holds the node ids from the option --peers. They must be the same as at the first
+  // start, because nodes that disagree about the voters could elect two leaders. This check is
+  // skipped once the members of the group have been changed.
   std::string check(const Identity& identity, const std::vector<uint64_t>& voters) const;
   // Returns the identity of the node that owns the data directory. It consists of the node's
   // cluster, group and id, and the directory's id.
@@ -95,50 +94,50 @@ class NodeFile {
   // REQUIRES: the list is committed, because the file cannot go back to an earlier list.
   std::string store_members(const MemberList& list);
 
-  // Returns the number of the newest batch that this node is known to have written to its log, or 0
-  // if it has written none. If the log on disk ends before this batch, it has lost entries.
+  // A batch is one write to the log, and batches are numbered from 1. Returns the highest batch
+  // number recorded for this node's log, or 0 if there is none. If the log on disk ends before this
+  // batch, it has lost entries.
   uint64_t batch() const { return content_.batch(); }
-  // Records that this node has made write number `batch` to its log. Returns an empty string on
+  // Records that this node's log has reached the batch number `batch`. Returns an empty string on
   // success, and otherwise an error message.
   //
-  // Only the very first number is saved to disk at once. If the node later finds its log empty, it
-  // then knows that it has lost data. Later numbers stay in memory until store_batches() is called.
+  // The first nonzero number is saved to disk at once, so that a lost log cannot be mistaken for a
+  // log that was never written. Later numbers stay in memory until store_batches() is called.
   std::string see_batch(uint64_t batch);
-  // How far a peer has written its log, according to its last report. The peer numbers its writes,
-  // and `number` is the latest one. `proof` is the peer's signature for this number. When the peer
-  // reconnects, this node sends both back, so that the peer notices if it has lost log entries.
+  // A peer's last report of how many writes (batches) its log has. When the peer reconnects, this
+  // node sends the report back. If the peer's log now has fewer writes than `number`, it has lost
+  // entries. `proof` is the peer's own signature for `number`, so that nobody can fake such a loss.
   struct PeerBatch {
     uint64_t number = 0;  // 0: no number is known
     std::string proof;
   };
-  // Returns the log length that a peer last reported. The peer is identified by the id of its data
-  // directory. When the peer reconnects, this node sends the length back. The peer can then tell
-  // whether its own log has become shorter.
+  // Returns the last report from the peer whose data directory has the id `directory_id`. This node
+  // sends the report back when the peer reconnects, so that the peer can check for lost log
+  // entries.
   PeerBatch peer_batch(uint64_t directory_id) const;
-  // Remembers `batch`, the log length that a peer has just reported. `directory_id` is the id of
-  // that peer's data directory. Does nothing if no known peer has this id.
+  // Remembers `batch`, a peer's newest report on the number of writes to its log. `directory_id` is
+  // the id of that peer's data directory. Does nothing if no known peer has this id.
   void see_peer_batch(uint64_t directory_id, const PeerBatch& batch);
-  // Saves in the file NODE how long this node's log and its peers' logs are, as far as known. The
-  // lengths are counted in batches of entries. Returns an empty string on success, and otherwise an
-  // error message.
+  // Saves to disk how many writes (batches) each node's log has, as far as this node knows. These
+  // counts later reveal if this node or a peer has lost entries. Returns an empty string on
+  // success, and otherwise an error message.
   std::string store_batches();
-  // Starts to save the latest known lengths of this node's log and of its peers' logs. Unlike
-  // store_batches(), it writes in the background, so that a slow disk does not block the node. Does
-  // nothing if the previous background write is still running. Returns an error message if that
-  // write has failed, and otherwise an empty string.
+  // Like store_batches(), but writes the file in the background, so that a slow disk does not block
+  // the node. Does nothing if the previous call is still writing. Returns an error message if the
+  // previous call's write has failed, and otherwise an empty string.
   std::string begin_storing_batches();
 
-  // Signs `batch`, the number of the latest write to this node's log, with this node's secret key.
-  // Peers store the number and the signature, and later send them back, so that this node can
-  // notice if it has lost writes. The signature proves that the peer has not made the number up.
+  // Returns this node's signature for `batch`, the number of writes to its log. Peers store the
+  // signed number, and send it back when this node reconnects. If the log then has fewer writes, it
+  // has lost entries. The signature proves that the peer has not made the number up.
   // REQUIRES: exists()
   std::string prove_batch(uint64_t batch) const;
-  // Checks the number of a write to this node's log, which a peer has sent back. Returns true if
-  // `proof` is this node's own signature for the number `batch` (see prove_batch()). The peer then
-  // cannot have made the number up.
+  // Returns true if `proof` is this node's own signature for the number `batch` (see
+  // prove_batch()). Peers use this number to remind this node how many writes its log once had. A
+  // valid signature shows that the peer has not made the number up.
   //
   // If this node has only just created its signing key (`new_key_`), peers have no valid signatures
-  // yet. Any plausible number is then accepted.
+  // yet. Every number is then accepted, unless it is higher than any real log could reach.
   // REQUIRES: exists()
   bool is_proven(uint64_t batch, std::string_view proof) const;
 
@@ -147,27 +146,28 @@ class NodeFile {
   uint64_t peer_directory_id(NodeId peer) const;
   // Returns true if this node was added to a group that already existed.
   bool was_added() const { return content_.voters().empty(); }
-  // Returns true if this node was started with --join and still waits to become a voter, according
-  // to the list of members in the file.
+  // Returns true if this node was started with --join and still waits to become a voter. It waits
+  // until store_members() has saved a list of members in which this node is a voter.
   bool waits() const;
-  // Returns true if this node may accept `peer` with the data directory `directory_id`. A peer with
-  // an unexpected directory is refused, because it has lost its data and may have forgotten its
-  // votes. `peer_was_added` is true if the peer joined the group later. accepts_directory() in
-  // core/raft/members.h has the exact rules.
+  // Returns true if this node may accept `peer`. `directory_id` is the random id of the peer's data
+  // directory. An unexpected id is refused: the peer has lost its data and may have forgotten its
+  // votes. `peer_was_added` is true if the peer is not an original member. Its expected id then
+  // comes from the list of members. accepts_directory() in core/raft/members.h has the exact rules.
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
   // Stores `directory_id` as the id of the peer's data directory, unless an id is already stored.
   // Call this after accepting the peer's handshake. Returns an empty string on success, and
   // otherwise an error message.
   //
-  // Does nothing for a peer that joined the group later (`peer_was_added`), because the list of
-  // members already contains the directory id of such a peer.
+  // Does nothing if the peer is not one of the group's original members (`peer_was_added`), because
+  // the list of members already contains the directory id of such a peer.
   std::string remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);
 
-  // Rewrites the file so that this node, `self`, is the only member of its group. `tallyctl
-  // unsafe-recover` does this after most nodes were lost.
+  // Rewrites the file so that this node, `self`, is the only member of its group.
+  // `tallyctl unsafe-recover` does this after a majority of the nodes was lost.
   //
-  // `members` lists the former members, according to the log. If one of them comes back, this node
-  // refuses it. Returns an empty string on success, and otherwise an error message.
+  // `members` is the group's old list of members, read from the log. From now on, this node refuses
+  // the other nodes in the list. Returns an empty string on success, and otherwise an error
+  // message.
   std::string leave_others(const Member& self, const std::vector<Member>& members);
   // Returns true if `tallyctl unsafe-recover` has removed the node with this data directory from
   // the group (see leave_others()).
@@ -179,15 +179,16 @@ class NodeFile {
   const net::NodeFile::Peer* find_peer(NodeId peer) const;
 
   std::string directory_;
-  // The content of the file, kept in memory. The file records how long the logs of this node and
-  // its peers are. These lengths may be newer here than on disk, because store_batches() saves them
-  // only from time to time.
+  // The content of the file, kept in memory. It includes the number of writes to each node's log.
+  // These numbers change often and are saved only from time to time, so they may be newer here than
+  // on disk.
   net::NodeFile content_;
-  // A newly generated secret key for prove_batch(). It is set only if the loaded file had no key,
-  // because an older release wrote it. store_batches() saves the key.
+  // A newly generated secret key for prove_batch(). It is set only if the loaded file came from an
+  // older release and had no key. store_batches() saves the key.
   //
-  // Peers store this node's signatures and later send them back, but they may not have one from the
-  // new key yet. So while this is set, is_proven() does not check signatures.
+  // Peers remind this node how many writes its log once had, and normally it believes only a count
+  // that it has signed itself. But the peers may still hold counts from before this key existed. So
+  // while this is set, is_proven() does not check signatures.
   std::string new_key_;
   std::future<std::string> storing_;  // the result of the last begin_storing_batches()
 };

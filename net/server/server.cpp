@@ -18,18 +18,17 @@
 namespace tally {
 namespace {
 
-// A starting node waits up to this long for answers from its peers. They can tell it if its disk
-// was wiped or restored from an old backup.
+// A starting node waits up to this long for answers from its peers. The answers reveal whether the
+// node's disk was wiped or restored from an old backup.
 constexpr Duration kAskPeersMax = std::chrono::seconds(2);
-// If a disk sync blocks the event loop for long, a second thread takes over the loop, so that
-// heartbeats are not delayed. It waits at least this long, and at most twice as long.
+// If a disk sync blocks the event loop, a second thread takes over the loop, so that heartbeats are
+// not delayed. The takeover happens once the sync has run for one to two times this duration.
 constexpr Duration kSyncPatience = std::chrono::milliseconds(10);
 // If a sync on the thread of the event loop takes longer than this, the disk is considered slow.
 // Worker threads then execute all syncs for some time.
 constexpr Duration kQuickSync = std::chrono::milliseconds(1);
-// The event loop normally executes disk syncs itself. After a slow sync, it leaves them to worker
-// threads for this many times as long as that sync took: for example, for 50 ms after a sync of 5
-// ms.
+// After a slow disk sync, the event loop stops executing syncs itself for a while, and leaves them
+// to worker threads. This period is the sync's duration times this factor: 50 ms after a 5 ms sync.
 constexpr int kSlowSyncFactor = 10;
 
 // Returns the address at which this node listens for peers and clients.
@@ -155,8 +154,9 @@ std::string Server::start() {
   return error;
 }
 
-// Loads the TLS certificates, if the node uses TLS. Returns an error message if other computers
-// could connect to a port without TLS. The option --insecure turns this error off.
+// Makes sure that other computers cannot open unencrypted connections to this node. If the node
+// uses TLS, loads the certificates. Otherwise, returns an error message if a port is reachable from
+// other computers. The option --insecure allows unencrypted connections and turns this error off.
 //
 // The monitoring port (--metrics-listen) is not checked, because it is read-only and shows only
 // numbers and node ids. So remote monitoring does not need --insecure.
@@ -217,9 +217,9 @@ std::string Server::create_groups() {
     groups_.push_back(std::make_unique<HostedGroup>(process, option.name, directory,
                                                     make_machine(option.kind, machine_)));
     HostedGroup* group = groups_.back().get();
-    // Redis and HTTP clients use only the groups named by --redis-group and --http-group. Simply
-    // taking the first group with counters would be unsafe: after a change of --groups, increments
-    // could silently go to a different group.
+    // Choose the groups for Redis and HTTP clients by name (--redis-group and --http-group), not by
+    // their position in --groups. Otherwise, editing --groups could silently send the clients'
+    // writes to a different group.
     const auto is_chosen = [&](const std::string& name) {
       return options_.groups.empty() || option.name == name;
     };
@@ -318,8 +318,9 @@ std::string Server::start_nodes() {
 // ---- One iteration of the event loop ----
 
 // Runs one iteration of the event loop: waits for events, lets each Raft group do its work, and
-// sends the messages of all groups together. Returns false if a group has failed. Also returns
-// false if a disk sync blocked this thread for so long that another thread has taken over the loop.
+// sends the messages of all groups together. Returns false if this thread must leave the loop:
+// - a group has failed, or
+// - a slow disk sync blocked this thread, and a standby thread now runs the loop (see LoopThreads).
 bool Server::turn() {
   Loop& loop = attended();
   const bool hears_clients = &loop == &clients_loop_;
@@ -346,20 +347,21 @@ Time Server::deaf_until() const {
   return until;
 }
 
-// Returns the event loop to run now. Normally this is `clients_loop_`, which watches all sockets.
-// But the server sometimes stops reading from clients for a moment, so that their requests form a
-// larger batch. It then runs `loop_`, which does not watch the clients' sockets.
+// Returns the event loop to run now:
+// - Normally `clients_loop_`, which watches the sockets of clients in addition to everything else.
+// - `loop_`, which watches everything except clients, while the server pauses reading from clients.
+//   The pause lets their requests pile up into a larger batch.
 Loop& Server::attended() { return monotonic_now() < deaf_until() ? loop_ : clients_loop_; }
 
 // Starts the disk syncs that the groups have asked for. Worker threads normally execute them. But
-// if the event loop is idle and the disk is fast, this thread executes one sync itself, which saves
-// two context switches.
+// if the event loop is idle and the disk is fast, the loop's own thread executes one sync, which
+// saves two context switches.
 //
-// If that sync takes too long, another thread takes over the event loop, and this function returns
-// false.
+// Returns false if that sync took so long that a standby thread now runs the event loop. The
+// calling thread must then leave the loop.
 bool Server::sync() {
-  // Several Raft groups may have a disk sync waiting. A sync blocks this thread, so keep only the
-  // last one for this thread, and pass the others to worker threads.
+  // Several Raft groups may have a disk sync waiting, but this thread can execute only one at a
+  // time. So keep one sync (any will do) for this thread, and pass the others to worker threads.
   PosixDisk* disk = nullptr;
   for (const auto& group : groups_) {
     if (!group->disk().has_held_sync()) continue;
@@ -372,10 +374,9 @@ bool Server::sync() {
     disk->release_sync();
     return true;
   }
-  // Assume for now that this sync will be slow: move sync_here_from_ into the future, so that
-  // worker threads do the next syncs. This cannot wait until the sync has returned, because the
-  // sync may hang while another thread takes over the event loop. If the sync returns in time, the
-  // value is corrected below.
+  // Worker threads execute all syncs until the time sync_here_from_. Set it now, as if this sync
+  // were slow: if the sync hangs, a standby thread continues the event loop, and must not get stuck
+  // in a sync too. If the sync returns in time, the value is corrected below.
   sync_here_from_ = begun + kSlowSyncFactor * 2 * kSyncPatience;
   if (!disk->sync_here(loop_threads_)) return false;
   const Duration took = monotonic_now() - begun;

@@ -1,10 +1,10 @@
-// Server: the process of a node in a real cluster. It hosts one or more groups
-// (net/server/hosted_group.h), and owns what they share: the event loop, the port with its
-// connections, the certificates and the text log.
+// Server: the process of a node in a real cluster. One process can take part in several independent
+// Raft groups (net/server/hosted_group.h). Server owns what the groups share: the event loop, the
+// port with its connections, the certificates and the logger.
 //
 // In each iteration of the event loop, the groups handle all messages that have arrived since the
-// last iteration. They handle them together, so an iteration needs at most one write to each log,
-// and one send on each connection, no matter how many requests have arrived.
+// last iteration. They handle them together, so an iteration needs at most one write to each Raft
+// log, and one send on each connection, no matter how many requests have arrived.
 #pragma once
 
 #include <cstdint>

@@ -16,8 +16,8 @@ namespace {
 
 constexpr double kEventsAtOnce = 10;
 constexpr double kEventsPerSecond = 5;
-// The maximum length of a line. If stderr is a pipe and poll() reports that it is writable, it
-// accepts this many bytes without blocking. A longer write could block the node.
+// The maximum length of a line. Stderr may be a pipe, and a writable pipe is only guaranteed to
+// accept this many bytes without blocking. A longer write could block the node.
 constexpr size_t kLineBytesMax = PIPE_BUF;
 
 // Writes `lines` to stderr without blocking. Returns false if stderr does not accept all of them

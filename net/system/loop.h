@@ -68,8 +68,8 @@ class Loop final : private Watcher {
   void nest(Loop& inner) { watch(inner.epoll_, EPOLLIN, inner); }
 
  private:
-  // Handles the ready file descriptors of this loop, without waiting. Called by an outer loop that
-  // watches this one (see nest()).
+  // Handles the ready file descriptors of this loop, without waiting. If this loop was passed to
+  // nest() of another loop, that loop calls this function whenever one of the descriptors is ready.
   void on_ready(uint32_t /*events*/) override { turn(Time::min()); }
 
   int epoll_ = -1;

@@ -30,17 +30,17 @@ void LoopThreads::drive(const std::function<bool()>& turn) {
 
 // Of the two threads, one runs the event loop, and the other stands by in this function. The
 // standby thread waits for `patience_`, and then acts:
-// - If the loop was stuck in one blocking call all that time, the standby thread takes it over.
-// - If the loop made no blocking call, the standby thread sleeps until the next such call begins,
-//   to avoid needless wake-ups.
+// - If one blocking call lasted all that time, the standby thread takes over the event loop.
+// - If a new blocking call began meanwhile, the standby thread returns, and then stands by again.
+// - Otherwise, it sleeps until the next blocking call begins, to avoid needless wake-ups.
 void LoopThreads::stand_by(std::unique_lock<std::mutex>& lock) {
   standing_by_ = true;
   const uint64_t before = away_count_;
   const bool was_away = away_;
   changed_.wait_for(lock, patience_, [&] { return ended_; });
   if (was_away && away_ && away_count_ == before) {
-    // The thread that runs the event loop has been stuck in one blocking call for at least the
-    // duration `patience_`. So this thread takes over the loop.
+    // The other thread has been stuck in one blocking call for at least the duration `patience_`.
+    // So this thread stops standing by, and takes over the event loop.
     driver_ = std::this_thread::get_id();
     away_ = false;
   } else if (away_count_ == before) {

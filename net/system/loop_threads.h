@@ -22,8 +22,9 @@ namespace tally {
 
 class LoopThreads {
  public:
-  // Two threads take turns running the event loop. If one is stuck in a blocking call, the other
-  // waits for at least `patience` and at most twice as long, and then takes over.
+  // One thread runs the event loop, and a second thread stands by. The second thread takes over
+  // only if the first is stuck in a blocking call, after a delay between `patience` and
+  // 2 * `patience`.
   explicit LoopThreads(Duration patience) : patience_(patience) {}
 
   // Runs the event loop: calls `turn` repeatedly until it returns false. run() starts a second
@@ -31,15 +32,15 @@ class LoopThreads {
   // threads have finished.
   void run(const std::function<bool()>& turn);
 
-  // Calls the blocking function `block` on this thread. If the call takes too long, the waiting
-  // second thread takes over the event loop, and this function returns false. The caller must then
-  // end its iteration of the loop without accessing any data of the loop.
-  // REQUIRES: called within the callback `turn` that was passed to run(), and may_block() returns
-  // true.
+  // Executes a blocking call, such as a disk sync, on this thread. Meanwhile, a second thread
+  // stands by. If the call takes too long, the second thread takes over the event loop, and this
+  // function returns false. The caller must then end its iteration without accessing any data of
+  // the loop.
+  // REQUIRES: called from the callback that was passed to run(), and may_block() returns true.
   bool block(const std::function<void()>& block);
-  // Returns true if the calling thread may make a blocking call, because a second thread is ready
-  // to take over the event loop.
-  // REQUIRES: called within `turn`, the function that was passed to run().
+  // Returns true if a second thread is ready to take over the event loop. Only then may the calling
+  // thread make a blocking call.
+  // REQUIRES: called from the callback that was passed to run().
   bool may_block();
 
  private:

@@ -346,10 +346,11 @@ void PosixDisk::work() {
   }
 }
 
-// Marks `call` as done, and adds its result to done_. If `tell` is true, also wakes the event loop.
+// Marks the disk operation `call` as done, and queues its `status` in done_ for the event loop to
+// report. If `tell` is true, also wakes the event loop.
 //
-// The lock is held across the changes to `call` and to done_. Otherwise, the next operation on the
-// same file could finish between them, and be reported first.
+// Marking and queuing happen under one lock. Otherwise, the next operation on the same file could
+// start as soon as `call` is marked, and get its status into the queue first.
 void PosixDisk::finish(Call& call, DiskStatus status, bool tell) {
   bool more = false;
   {

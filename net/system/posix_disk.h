@@ -78,9 +78,9 @@ class PosixDisk final : public Disk, private Watcher {
   // Calls DiskClient::on_disk_done() for every completed operation. Returns false if there were
   // none.
   //
-  // When a worker thread completes an operation, the event loop wakes up and calls this function
-  // automatically. Small writes do not wake the event loop. So call this function yourself after
-  // every step of the node that may have written something.
+  // Call this after every step of the node that may have written something: small writes complete
+  // on the calling thread, and nothing else reports them promptly. Operations on worker threads
+  // need no such call, because they wake the event loop, which then calls this function.
   // REQUIRES: not called within DiskClient::on_disk_done().
   bool deliver();
 
@@ -93,16 +93,17 @@ class PosixDisk final : public Disk, private Watcher {
   // PosixDisk expects a short sync if the last sync was for the same file, at most 64 KiB were
   // written to the file since then, and there are no other unfinished operations.
   void hold_syncs() { holds_syncs_ = true; }
-  // Returns true if a sync is waiting for the caller to choose the thread that executes it (see
-  // hold_syncs()).
+  // Returns true if a sync is being held back (see hold_syncs()). Start it with release_sync() to
+  // use a worker thread, or with sync_here() to use the current thread.
   bool has_held_sync() const { return held_ != nullptr; }
-  // Passes the sync that is waiting because of hold_syncs() to a worker thread, which executes it.
+  // Lets a worker thread execute the held-back sync (see hold_syncs()).
   // REQUIRES: has_held_sync().
   void release_sync();
-  // Executes the postponed sync on the calling thread instead of a worker thread (see
-  // hold_syncs()). Blocks until the sync is done. The next deliver() reports its completion.
+  // Executes the held-back sync (see hold_syncs()) on the calling thread, and blocks until it is
+  // done. The DiskClient gets the result later, at the next call of deliver().
   //
-  // Returns false if the sync took so long that another thread has taken over the event loop.
+  // If the sync takes too long, `threads` moves the event loop to a standby thread, and this
+  // function returns false.
   // REQUIRES: has_held_sync() and threads.may_block(). The calling thread runs the event loop.
   bool sync_here(LoopThreads& threads);
   // Returns true if a disk operation has completed on the event loop's own thread, and has not been

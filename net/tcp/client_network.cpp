@@ -50,8 +50,8 @@ size_t ClientNetwork::index_of(NodeId node) const {
 // Returns the link to the node `to`, and starts to connect if necessary. Returns null if it cannot
 // connect now. The caller must then drop its message.
 //
-// After a failure, keeps returning null until the next flush(). That flush() will tell `owner_`
-// that no request has reached the node, so none may be sent in the meantime.
+// After a failure, the next flush() will tell `owner_` that no request has reached the node. To
+// keep that report true, this function returns null until then.
 ClientNetwork::Link* ClientNetwork::open_link(NodeId to) {
   Link& link = links_[index_of(to)];
   if (link.broken) return nullptr;

@@ -31,8 +31,8 @@ class ClientNetworkOwner {
   virtual void on_response(NodeId from, const ClientResponse& response) = 0;
   // Called when the connection to `node` has broken or could not be opened. Requests that are still
   // waiting for this node will never be answered.
-  // - `why` explains the failure to the user. After a failure, the client pauses before it connects
-  //   again. A request during this pause causes another call, with an empty `why`.
+  // - `why` explains the failure to the user. It is empty if the client did not even try to
+  //   connect, because its last attempt was too recent.
   // - `maybe_arrived` is true if the node may have executed some of the waiting requests.
   virtual void on_node_broken(NodeId node, const std::string& why, bool maybe_arrived) = 0;
   // Called when a node sends a NetMessage, such as its status or its answer to an administrator's

@@ -38,8 +38,8 @@ class ClientSlots {
   // connection must be closed first to stay within the limits.
   struct Room {
     bool found = false;
-    // The connection that must be closed first to free its slot for the new client. nullopt: there
-    // is a free slot already.
+    // The connection that the caller must close to make room for a new client. nullopt: there is a
+    // free slot already.
     std::optional<uint64_t> displaced;
   };
 
@@ -51,8 +51,8 @@ class ClientSlots {
   Room find_room(Origin origin) const;
   // Registers a new connection, so that it counts towards the limits on connections. `connection`
   // is the caller's id for it. Fills in `slot`, which the caller keeps for touch() and leave().
-  // REQUIRES: find_room(origin) has found room. If it named a connection to close, leave() was
-  // called for that connection.
+  // REQUIRES: find_room(origin) has found room, and the caller has called leave() for the displaced
+  // connection, if any.
   void enter(uint64_t connection, Origin origin, Slot& slot);
   // Records that the connection was active just now.
   void touch(const Slot& slot);

@@ -35,8 +35,9 @@ class ConnectionOwner {
   // Called when connect() has succeeded. If the connection uses TLS, the TLS handshake is then
   // complete, too. Not called for sockets that were passed to adopt() or adopt_stream().
   virtual void on_connected(Connection& connection) = 0;
-  // Called for each received frame of core/wire/codec.h. The owner may move the content of
-  // `envelope` away. During this call, the owner may close the connection, but must not destroy it.
+  // Called for each Raft message, client request or client response that arrives
+  // (core/wire/codec.h). This function may move from `envelope`. It may close the connection, but
+  // must not destroy it.
   virtual void on_frame(Connection& connection, Envelope& envelope) = 0;
   // Called for each NetMessage that arrives, such as a handshake or a status request (see
   // net/tcp/frame.h). This function may close the connection, but must not destroy it.
@@ -84,8 +85,8 @@ class Connection final : private Watcher {
   // limit from the variable `bytes` before each read, so the owner can change it at any time.
   // `bytes` must outlive the connection.
   void limit_reads(const size_t& bytes) { read_bytes_max_ = &bytes; }
-  // Sets the version of the frames (core/wire/codec.h) that this side sends. The other side may
-  // send frames of this version or of older ones.
+  // Sets the format version of the frames (core/wire/codec.h) for both directions. The connection
+  // sends frames in this version, and rejects received frames that have a newer one.
   void set_version(uint16_t version) { version_ = version; }
   // From now on, accepts frames for any Raft group of the cluster, and not only for one. The
   // ConnectionOwner must then call frame_group_id() to see which group each frame is for.

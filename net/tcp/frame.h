@@ -26,8 +26,8 @@ inline constexpr size_t kNetPayloadBytesMax = size_t{64} << 10;
 // REQUIRES: the encoded message has at most kNetPayloadBytesMax bytes.
 void encode_net_frame(const net::NetMessage& message, std::string& out);
 
-// Returns true if `bytes` begins with "TLNT", which marks the frames that are not Raft messages or
-// client requests. If fewer than four bytes have arrived, a prefix such as "TL" is enough.
+// Returns true if `bytes` begins with "TLNT", the marker of a net frame (a handshake, for example).
+// Also returns true for an incomplete marker such as "TL", because the rest may still arrive.
 bool is_net_frame(std::string_view bytes);
 
 // Decodes the net frame at the beginning of `bytes`. If it returns kOk, `out` is the message, and

@@ -47,8 +47,8 @@ void HeldSessions::forget_ended(Holder& holder) {
       std::erase_if(holder.sessions, [&](LogIndex session) { return !is_open_(session); });
 }
 
-// Removes all sessions that have expired, so that they do not fill the memory. The check is
-// expensive, so it is repeated only when the number of sessions has doubled.
+// Removes all sessions that have expired, so that they do not fill the memory. This is expensive,
+// so the function is called only when the number of sessions has doubled since the last call.
 void HeldSessions::forget_all_ended() {
   for (auto& [origin, holder] : holders_) forget_ended(holder);
   std::erase_if(holders_, [](const auto& each) {

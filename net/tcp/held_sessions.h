@@ -1,12 +1,11 @@
-// HeldSessions: limits how many open sessions the clients with the same IP address can have at this
-// node.
+// HeldSessions: limits the number of open sessions per client IP address.
 //
 // The number of sessions in a cluster is limited, and a session stays open for minutes after its
 // client has disconnected. Without a limit for each address, a single attacker could open so many
 // sessions that no other client could get one.
 //
-// Each node counts only the sessions that clients have opened through it. It does not count the
-// sessions that the nodes open for their own use.
+// Each node counts only the sessions that clients have opened through it. Internal sessions, such
+// as those of the node's own Redis server, are not counted.
 #pragma once
 
 #include <cstdint>
@@ -63,8 +62,8 @@ class HeldSessions {
   const IsOpen is_open_;
   std::unordered_map<uint64_t, Holder> holders_;  // the key is the client's IP address
   size_t session_count_ = 0;  // the number of sessions in all elements of holders_
-  // When session_count_ exceeds this number, this class looks for expired sessions and removes them
-  // from holders_, so that they do not fill the memory.
+  // The value of session_count_ above which all expired sessions are removed, to free their memory.
+  // After each removal, this threshold is set to about twice the number of remaining sessions.
   size_t session_count_next_ = 0;
   uint64_t refused_count_ = 0;
 };

@@ -10,35 +10,35 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// This many new connections may always be waiting for their handshake. One more may wait for each
-// client for which the node still has room, so that many clients can connect at once. If even more
-// are waiting, the oldest one is closed.
+// The node limits how many new connections may be waiting to complete their handshake. The limit is
+// this number plus the number of clients for which the node still has room, so that many clients
+// can connect at once. Above the limit, the node closes the oldest waiting connection.
 constexpr size_t kStrangersMin = 128;
 // A new connection has at least this much time to send its handshake, before the node may close it
 // to make room for others. This is enough for real clients, because they send their handshake
 // immediately.
 constexpr Duration kStrangerTimeMin = milliseconds(20);
-// How long the node stops accepting connections when too many new ones have yet to send their
-// handshake. It pauses only if it cannot close one of them instead, because all are younger than
-// kStrangerTimeMin.
+// How long the node stops accepting connections when too many are waiting for their handshake.
+// Normally, the node closes the oldest waiting connection instead. It pauses only if that
+// connection is still younger than kStrangerTimeMin.
 constexpr Duration kRoomRetry = milliseconds(10);
 // In one iteration of the event loop, the node reads about this many bytes from all clients
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
 // Raft's heartbeats.
 constexpr size_t kClientsReadBytes = size_t{1} << 20;
-// The minimum for one client's share of kClientsReadBytes, the bytes that the node reads per
-// iteration of the event loop. Without a minimum, the shares would become too small when there are
-// very many clients.
+// The node may read at least this many bytes from each client per iteration of the event loop.
+// Without this minimum, each client's share would become tiny when there are very many clients.
 constexpr size_t kClientReadBytesMin = size_t{4} << 10;
-// Normally, answers are sent at the end of an iteration of the event loop. They may be sent earlier
-// if a client gets at least this many bytes, which are about 20 answers.
+// The node normally sends queued answers at the end of an iteration of the event loop. It may send
+// them earlier once this many bytes (about 20 answers) are queued for one client.
 constexpr size_t kEarlyBytes = size_t{2} << 10;
 // The maximum number of open connections from one peer. Above this limit, the oldest one is closed.
 // A peer uses only two connections, so the others have probably failed without this node noticing
 // it.
 constexpr size_t kConnectionsPerMemberMax = 8;
-// The node queues the answers that a client has not read yet. If the queues of all clients together
-// use too much memory, it disconnects clients whose queue holds more than this many bytes.
+// When memory is short, the node disconnects clients that have left more than this many bytes of
+// answers unread. Memory is short if the unread answers of all clients together exceed
+// PortConfig::all_clients_queue_bytes_max.
 constexpr size_t kLeftBytesMin = size_t{64} << 10;
 
 // Each Connection is identified by a number, its tag. This bit of the tag is set if this node has
@@ -110,9 +110,10 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
   Inbound* inbound = find_inbound(envelope.to.value());
   if (inbound == nullptr || !inbound->connection->is_open()) return;
   if (!inbound->dirty && !dirty_.empty()) {
-    // This is the first answer for this client, so the previous client's answers are probably
-    // complete. If they are many, send them now instead of at the end of the event loop's
-    // iteration. The previous client can then work while this node answers the others.
+    // The node usually queues all answers for one client before it turns to the next. It has just
+    // turned to a new client, so the previous client's queue is probably complete. If that queue is
+    // long, send it now instead of at the end of the event loop's iteration. The previous client
+    // can then work while the node answers the others.
     const auto previous = inbound_.find(dirty_.back());
     if (previous != inbound_.end() && previous->second.connection->queued_bytes() >= kEarlyBytes) {
       previous->second.connection->send_early();
@@ -169,8 +170,8 @@ void Port::drop_doomed() {
   doomed_.clear();
 }
 
-// Disconnects a client that reads too slowly, so that too many bytes of answers are queued for it.
-// The limit for each client is lower while the queues of all clients together use too much memory.
+// Disconnects a client if too many unread answers have piled up in its queue. The node tolerates
+// less from each client while the queues of all clients together use too much memory.
 void Port::account(Inbound& inbound) {
   const size_t left = inbound.connection->queued_bytes();
   left_bytes_ += left - inbound.left_bytes;
@@ -287,8 +288,8 @@ void Port::accept(int fd) {
 }
 
 // Returns true if the node can accept another connection. Only a limited number of connections may
-// wait for their handshake. At this limit, there is room only if the oldest of them has waited for
-// kStrangerTimeMin, so that the node may close it.
+// wait for their handshake. At this limit, the node must close the oldest one to make room. It may
+// do so only after that connection has waited for kStrangerTimeMin.
 bool Port::has_room_for_stranger(Time now) const {
   if (strangers_.size() < kStrangersMin + slots_.free_count()) return true;
   return now >= inbound_.at(*strangers_.begin()).greet_by - kHandshakeTimeout + kStrangerTimeMin;
@@ -313,9 +314,8 @@ bool Port::find_slot(Inbound& inbound) {
 // Closes the oldest connection from the peer `member` if the peer has too many. Connections pile up
 // when they fail without this node noticing it.
 //
-// Several Raft groups can share this port. Only the connections that the group `group_id` uses are
-// counted or closed. Otherwise, an attacker in one group could open many connections to get those
-// of other groups closed.
+// Several Raft groups can share this port, and an attacker in one group must not be able to close
+// the connections of another. So the function considers only connections that `group_id` uses.
 void Port::limit_member(NodeId member, uint64_t group_id) {
   size_t count = 0;
   Inbound* oldest = nullptr;
@@ -379,9 +379,9 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
   const NodeId peer(hello.node_id());
   Verdict verdict{net::REFUSAL_CERTIFICATE, certificate_error(stream, hello)};
   if (verdict.error.empty()) verdict = judge(hello);
-  // Report the result of the handshake to this node's code for the peer's Raft group. Report
-  // nothing if the connecting node belongs to another cluster or to an unknown group. Such a node
-  // may have the same id as a real peer, and would be mistaken for that peer.
+  // Tell the Raft group named in the handshake whether the handshake was accepted. Skip this if the
+  // sender belongs to another cluster or to an unknown group. Such a sender may have the same id as
+  // a real peer, and would be mistaken for that peer.
   if (peer != kNoNode && hello.cluster_id() == cluster_id_ && users_.contains(group_id)) {
     users_.at(group_id)->on_judged(peer, verdict);
   }
@@ -399,10 +399,10 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
       .was_added = hello.was_added(),
       .permission = stream.has_tls() ? stream.identity()->permission : Permission::kAdminister};
   if (peer == kNoNode && !find_slot(inbound)) {
-    // The node has reached its limit of clients. An administrator must still be able to send one
-    // command, so keep the connection until its next message. But refuse an ordinary client
-    // (`has_requests`) at once: it waits for the answer to its handshake, so no next message would
-    // come.
+    // The node has no room for another client, but an administrator must still get through. So wait
+    // for one more message, which may be an administrator's command. Do not wait if the client has
+    // set `has_requests`. This flag marks an ordinary client, which sends nothing until its
+    // handshake is answered.
     inbound.without_slot = true;
     if (hello.has_requests()) refuse_without_slot(inbound, group_id);
     return;
@@ -438,9 +438,9 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
-  // Several Raft groups can share a connection, each with its own handshake. Only the handshake for
-  // `group_id` was refused, so keep the connection open if another group has accepted its handshake
-  // or may still do so. If none does so in time, on_time() closes the connection.
+  // A peer can use one connection for several Raft groups, and sends one handshake per group. So
+  // keep the connection open if this node has accepted another of these handshakes, or if more may
+  // arrive. If none is accepted in time, on_time() closes the connection.
   const bool may_get_more = !inbound.greeted && ++inbound.refused_count < kGroupsMax;
   if (inbound.is_shared && (!inbound.senders.empty() || may_get_more)) return;
   inbound.last_words = true;
@@ -511,8 +511,8 @@ void Port::on_net_message(Connection& connection, const net::NetMessage& message
 }
 
 void Port::on_frame(Connection& connection, Envelope& envelope) {
-  // A peer sends messages only on the connections that it has opened itself. So ignore messages
-  // that arrive on a connection that this node has opened.
+  // Each connection between two nodes carries Raft messages in one direction only: away from the
+  // node that opened it. So ignore messages that arrive on an outbound connection.
   if (is_outbound(connection)) return;
   Inbound& inbound = *find_inbound(connection.tag());
   const uint64_t group_id = connection.frame_group_id();
@@ -520,9 +520,9 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   slots_.touch(inbound.slot);
   const auto found = inbound.senders.find(group_id);
   const bool is_accepted = found != inbound.senders.end();
-  // Drop the message if its group has not accepted a handshake from this peer. The peer may have
-  // done nothing wrong: the group may have cancelled an earlier handshake, and the peer may not
-  // know yet. Keep the connection open, because other groups use it too.
+  // A peer needs a separate handshake for each Raft group. Drop the message if the handshake for
+  // its group is missing. The peer may be innocent: this node may have just revoked the handshake
+  // with dismiss(). Keep the connection open, because other groups use it too.
   if (!is_accepted && inbound.greeted && inbound.is_shared) return;
   const bool request = std::holds_alternative<ClientRequest>(envelope.message);
   const bool fits =

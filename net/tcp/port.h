@@ -31,8 +31,8 @@ inline constexpr size_t kGroupsMax = 256;
 inline constexpr Duration kHandshakeTimeout = std::chrono::seconds(1);
 
 // The maximum size of a message, including its frame header, before the handshake is complete.
-// After the handshake, peers may send larger messages, and each Raft group sets its own limit for
-// its clients.
+// After the handshake, the limit is kFrameBytesMax for peers, and
+// PortUser::client_frame_bytes_max() for clients.
 inline constexpr size_t kSmallFrameBytesMax = kFrameHeaderBytes + 4096;
 
 struct PortConfig {
@@ -110,12 +110,12 @@ class PortUser {
 
   virtual ~PortUser() = default;
 
-  // Decides whether to accept the handshake of another node. The caller has already checked that
-  // node's certificate and protocol version, and that it asks for the right cluster, group and
-  // node.
+  // Decides whether to accept the handshake `hello` from another node. The caller has already
+  // checked the sender's certificate and protocol version. It has also checked that the handshake
+  // is addressed to this cluster, this group and this node.
   virtual Verdict judge(const net::Hello& hello) = 0;
-  // Reports whether the handshake of the node `id` was accepted or refused. It is called both when
-  // judge() has decided, and when the port has refused the handshake without asking judge().
+  // Called after this node has accepted or refused a handshake from the node `id`. It is called
+  // even if the handshake was refused before it reached judge(), for example for a bad certificate.
   virtual void on_judged(NodeId id, const Verdict& verdict) = 0;
   // Returns the reply to send to a node or client whose handshake was accepted.
   virtual net::HelloReply greeting(const Sender& sender) const = 0;
@@ -162,13 +162,12 @@ class Port final : private ConnectionOwner {
   void on_time(Time now);
   Time deadline() const;
   // Sends all queued messages. Must be called once in every iteration of the event loop. Returns
-  // the number of connections that had messages queued, counting only those that clients or peers
-  // have opened to this node.
+  // how many incoming connections had messages queued.
   size_t flush();
 
-  // Returns the connection that the group `group_id` should use to reach the peer named in `route`.
-  // Groups that pass equal routes share one connection, so a new one is opened only if none exists
-  // yet. If opening it fails immediately, sets `error`.
+  // Returns a connection to the peer `route.peer`, for use by the Raft group `group_id`. Groups
+  // that pass the same `route` share one connection, so a new one is opened only if none exists
+  // yet. If opening fails immediately, the function sets `error` and returns the failed connection.
   //
   // The result is valid until the group calls leave(). The group must call leave() even after an
   // error.
@@ -187,13 +186,12 @@ class Port final : private ConnectionOwner {
   void dismiss(uint64_t group_id, NodeId peer);
   // Returns true if `peer` has an open connection to this node.
   bool has_inbound(NodeId peer) const;
-  // Remembers the IP address of the peer on `connection`. Later TLS handshakes from this address
-  // then get priority over those from unknown addresses. Call this when the peer has completed its
-  // handshake. Does nothing if the connection does not use TLS, because the peer has then not
-  // proven who it is.
+  // Remembers the IP address of the peer on `connection`, so that later TLS connections from this
+  // address get priority over those from unknown addresses. Call this once the peer has been
+  // accepted. Does nothing without TLS, because the peer has then not proven who it is.
   void prefer(const Connection& connection);
-  // Returns a new Endpoint, the kind of number that identifies a client in messages. The number is
-  // unique: no present or future client connection gets the same one.
+  // Returns a new Endpoint, which is a number that identifies a client in messages. No present or
+  // future client connection gets the same number.
   Endpoint new_endpoint() { return Endpoint(next_endpoint_++); }
 
   // Returns true if this node has a certificate, but `connection` does not use TLS.
@@ -213,8 +211,9 @@ class Port final : private ConnectionOwner {
     std::unique_ptr<Connection> connection;
     bool greeted = false;  // a handshake was accepted
     NodeId peer;           // after the handshake: the peer; kNoNode if it is a client
-    // Who is at the other end of this connection, by the id of the Raft group. Several groups can
-    // share one connection. Each group gets an entry here when it accepts a handshake.
+    // Maps the id of a Raft group to what that group knows about the other end of this connection.
+    // Several groups can share one connection. Each group gets its entry when it accepts a
+    // handshake.
     std::map<uint64_t, Sender> senders;
     bool is_shared = false;    // the other side is a node with several groups
     size_t refused_count = 0;  // how many handshakes were refused

@@ -207,11 +207,11 @@ void Transport::set_members(MemberList list) {
   update_peers();
 }
 
-// `in_log` lists the members according to this node's log. Returns further nodes that must be
-// accepted as peers:
-// - The members that are saved in the file named NODE, because this node may have lost its log.
-// - The nodes in --peers, if this node is still joining the group. Until it has caught up, its log
-//   shows only old members, who may all have left.
+// Returns the nodes that this node must accept as peers, in addition to the members that its log
+// lists (`in_log`). These are:
+// - The members saved in the data directory's file NODE, because this node may have lost its log.
+// - The nodes in the command-line option --peers, if this node is still joining the group. Its log
+//   is then incomplete, and may list only former members.
 MemberList Transport::members_outside_log(const MemberList& in_log) const {
   MemberList list = node_file_.members();
   const Identity& self = config_.identity;
@@ -223,9 +223,9 @@ MemberList Transport::members_outside_log(const MemberList& in_log) const {
   return list;
 }
 
-// Called when the members of the group have changed, according to this node's own list or a list
-// that a peer has reported. Closes the connections to peers that are in none of these lists any
-// more, or whose address has changed.
+// Called when a list of the group's members has changed. This node keeps its own list, and also the
+// lists that its peers report. The function disconnects each peer that no longer appears in any
+// list, or whose address has changed.
 void Transport::update_peers() {
   const std::vector<Member>& members = lists_.own().members;
   for (Peer& peer : peers_) {
@@ -266,8 +266,8 @@ void Transport::tell_members(NetMessage& message) const {
   message.set_members_index(own.index.value());
   if (own.index == LogIndex(0)) return;
   for (const Member& member : own.members) {
-    // If the message is full, leave out the remaining members of the group. A genuine list of
-    // members always fits. Only a list from a forged log entry can be too long.
+    // If the message is full, leave out the remaining members. The members of a real group always
+    // fit, but an attacker could have put a longer list into the log.
     if (message.members_size() == static_cast<int>(MemberLists::kReportedMax)) break;
     *message.add_members() = to_message(member);
   }
@@ -293,11 +293,11 @@ Transport::Peer* Transport::find_peer(NodeId id) {
   return found == peers_.end() ? nullptr : &*found;
 }
 
-// Returns true if `peer` may connect with the data directory `directory_id`. `was_added` is true if
-// the peer joined after the group was founded.
+// Returns true if this node accepts `peer`, whose data directory has the id `directory_id`.
+// `was_added` is true if the peer joined after the group was founded (see NodeFile::accepts()).
 //
-// It is enough that one source allows the peer: this node's own records in the file NODE, or any
-// known list of members. So if another node sends a false list, it cannot lock out a real peer (see
+// The function checks what this node has saved about the peer, and all known lists of members. One
+// match is enough. So a false list from another node cannot lock out a real peer (see
 // core/raft/member_lists.h).
 bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
   return node_file_.accepts(peer, directory_id, was_added) || lists_.contains(peer, directory_id);
@@ -316,9 +316,9 @@ void Transport::send(Envelope&& envelope) {
   // if it is still needed.
   if (peer == nullptr) return;
   Link& link = peer->lanes[is_bulk(envelope.message) ? kBulk : kControl];
-  // Each peer has two connections, kControl and kBulk. Send nothing until both are ready.
-  // Otherwise, a leader's heartbeat could get through on kControl, and the follower would begin to
-  // forward requests. The leader could not answer them, because those answers need kBulk.
+  // Send nothing until both connections to the peer are ready: kControl, which carries heartbeats,
+  // and kBulk, which carries forwarded requests and their answers. Otherwise, a follower could hear
+  // the leader's heartbeats and start to forward requests that the leader cannot answer.
   const bool ready = peer->lanes[kControl].ready && peer->lanes[kBulk].ready;
   if (!ready || link.outbound->connection->queued_bytes() > config_.peer_queue_bytes_max) {
     ++peer->dropped_count;
@@ -417,12 +417,14 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
 // Returns the time at which this node gives up its current attempt to connect to `peer`. Normally,
 // this is kHandshakeTimeout after the attempt began.
 //
-// A DNS lookup can be slow, so it gets kLookupTimeout instead. It needs a limit because the name
-// may be a false one from an attacker. It gets unlimited time if the peer has no other address.
+// A DNS lookup can be slow, so it gets more time:
+// - If the peer has only one address, the lookup has no time limit.
+// - Otherwise, the limit is kLookupTimeout. An attacker may have reported a host name whose lookup
+//   never ends, and this node must still get to try the other addresses.
 Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
-  // Several Raft groups may share this connection. Once the peer has accepted the handshake of any
-  // of them, the connection works, so do not time out. This group's handshake may just be queued
-  // behind large messages.
+  // Several Raft groups may share this connection, and each sends its own handshake. Once the peer
+  // has accepted one handshake, the connection is known to work, so never give it up. This group's
+  // handshake may just be queued behind large messages.
   if (link.ready || link.outbound->greeted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
     return addresses_of(peer).size() == 1 ? kNever
@@ -446,13 +448,13 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   may_be_known_ |= std::exchange(link.asked, false);
   // The time between the attempts doubles with each failure (exponential backoff).
   const uint64_t doublings = std::min<uint64_t>(link.failure_count, 10);
-  // A peer can have several addresses, and increasing failure_count selects the next one. Do not
-  // increase it if TLS has just failed and this node will retry the same address without TLS.
+  // Count the failure. This also makes connect() try the peer's next address. So do not count it if
+  // the next attempt should go to the same address, this time without TLS (`plain_next`).
   if (!was_ready && !link.plain_next) ++link.failure_count;
   const Duration interval = std::min(kRetryMin * (int64_t{1} << doublings), kRetryMax);
-  // Round the time of the next connection attempt up to a multiple of `interval`. All Raft groups
-  // in this process then retry at the same moment, and can share one attempt. Each node shifts
-  // these times by its own random offset, so that not all nodes contact a returning peer at once.
+  // Retry only at fixed times that are `interval` apart. All Raft groups in this process then retry
+  // at the same moment, and can share one attempt. Each node shifts its times by a random offset,
+  // so that a restarted peer is not contacted by all nodes at once.
   const uint64_t bits = draw(port_.config().seed, peer.id.value());
   const Duration offset(
       static_cast<int64_t>(scale(bits, static_cast<uint64_t>(kRetryMax.count()))));
@@ -526,9 +528,9 @@ void Transport::on_outbound_broken(Outbound& outbound, const std::string& why) {
   const TlsTrouble trouble = outbound.connection->tls_trouble();
   link.plain_next = port_.config().allows_plain && trouble != TlsTrouble::kNone;
   if (trouble != TlsTrouble::kNone) link.certificate_failed = trouble == TlsTrouble::kCertificate;
-  // If a certificate was rejected, the peer never received this node's Hello. So the peer cannot
-  // have stored the id of this node's data directory. Clear `asked`, or may_be_known() would report
-  // that the peer may have this id.
+  // `asked` means that the peer may have received this node's handshake. If a certificate was
+  // rejected, the handshake cannot have arrived. So clear the flag, or may_be_known() would wrongly
+  // report that the peer may know this node.
   if (trouble == TlsTrouble::kCertificate) link.asked = false;
   fail_link(peer, link, why);
 }
@@ -537,10 +539,10 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   const uint64_t known = node_file_.peer_directory_id(peer.id);
   if (reply.refusal() != net::REFUSAL_NONE) {
     net::Refusal refusal = reply.refusal();
-    // REFUSAL_LEFT_BEHIND says that the group has continued without this node, and makes this node
-    // stop. An impostor could abuse this. So believe it only if the reply contains the id of the
-    // peer's data directory, which outsiders should not know. Otherwise, treat it as an ordinary
-    // refusal.
+    // REFUSAL_LEFT_BEHIND means that the group has given this node up as lost. It makes this node
+    // shut down, so an attacker might pose as the peer and send it. The real peer proves its
+    // identity by including the id of its own data directory, which outsiders should not know.
+    // Without this proof, treat the reply as an ordinary refusal.
     if (refusal == net::REFUSAL_LEFT_BEHIND && (known == 0 || reply.directory_id() != known)) {
       refusal = net::REFUSAL_UNKNOWN_NODE;
     }
@@ -657,11 +659,12 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   return error;
 }
 
-// Handles the answer to a request to open a session, and ignores all other messages.
+// Finishes what begin_session() began: handles the answer to a request to open a session. Ignores
+// all other messages.
 //
-// If the session was opened, it counts towards the limit on sessions for the client's IP address.
-// To recognise the answer, begin_session() replaced the request's sender with a temporary id. This
-// function puts the real client back as the receiver.
+// begin_session() gave the request a temporary sender id, so the answer is addressed to that id.
+// This function readdresses the answer to the real client. If the session was opened, the function
+// also counts it towards the limit for the client's IP address.
 void Transport::end_session(Envelope& answer) {
   const auto opening = openings_.find(answer.to.value());
   const auto* response = std::get_if<ClientResponse>(&answer.message);
@@ -778,10 +781,10 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
 }
 
 void Transport::on_frame(const Sender& sender, Envelope& envelope) {
-  // Drop votes and acknowledgements from a sender that is not in this node's list of members. A
-  // matching node id is not enough. For example, node 3 may have been replaced by a new node 3 with
-  // an empty disk, while the list still names the old one. Raft would then mistake the new node's
-  // answers for the old node's (see core/raft/replaced.h).
+  // Drop votes and acknowledgements unless the sender is in this node's list of members. Compare
+  // both the node id and the id of the data directory. For example, node 3 may have been replaced
+  // by a new node 3 with an empty disk, while the list still names the old one. Raft must not
+  // mistake the new node's answers for the old node's (see core/raft/replaced.h).
   const bool is_void = counts_for_quorum(envelope.message) &&
                        !lists_.is_listed(sender.peer, sender.directory_id, sender.was_added);
   if (is_void) return;
@@ -853,8 +856,8 @@ void Transport::add_status(net::Status& status) const {
     out.set_address(addresses_of(peer).front());
     out.set_connected(peer.lanes[kControl].ready && peer.lanes[kBulk].ready);
     out.set_error(peer.error);
-    // Report why this node has refused the peer's handshake, but only if the peer is not connected.
-    // If it is connected, the refused handshake must have come from an impostor.
+    // Report why this node last refused a handshake with this peer's id. Skip this if the real peer
+    // is connected, because the refused handshake must then have come from an impostor.
     if (!out.connected()) out.set_refused_because(peer.refused_because);
     out.set_dropped_messages(peer.dropped_count);
     for (const Link& link : peer.lanes) {

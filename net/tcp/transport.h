@@ -60,16 +60,16 @@ void fill_in_addresses(std::vector<Member>& members, const std::vector<PeerAddre
 // empty string if there is no error, and otherwise an error message. The message begins with
 // `what`, such as "--cluster".
 std::string label_error(std::string_view what, std::string_view label);
-// Returns an error message that explains why a node has refused this program's handshake `hello`,
-// and which option to check. The node sends only the code `refusal` and no text, so that attackers
-// learn nothing about the cluster.
+// Turns the code `refusal` into an error message that says what is wrong and which option to check.
+// `hello` is the handshake that was refused. A refusing node sends only a code and no text, so that
+// attackers learn nothing about the cluster.
 std::string refusal_text(const net::Hello& hello, net::Refusal refusal);
 // Returns the command that changes the members of `group`, for use in error messages. This is
 // "tallyctl members" for the default group, and otherwise "tallyctl --group NAME members".
 std::string members_command_text(std::string_view group);
-// Returns the remark "(if a node hosts several groups, only the subdirectory 'GROUP')". It follows
-// any advice to empty a data directory, so that the operator does not delete the data of other
-// groups.
+// Returns the text "(if a node hosts several groups, only the subdirectory 'GROUP')". Error
+// messages add this text when they tell the operator to empty a data directory, so that the
+// operator does not delete the data of other groups.
 std::string only_this_group_text(std::string_view group);
 
 struct TransportConfig {
@@ -127,7 +127,8 @@ class Transport final : public Network, private PortUser {
  public:
   // Creates the transport for one Raft group, and registers it with the shared TCP port `port`. The
   // first call of on_time() starts to connect to the peers. All arguments except `config` must
-  // outlive the transport, and `port` must not be used after the transport was destroyed.
+  // outlive the transport. The port keeps a pointer to the transport, so do not use the port after
+  // destroying the transport.
   Transport(Port& port, const TransportConfig& config, NodeFile& node_file, TransportOwner& owner);
 
   // Replaces the list of the nodes in the group. The transport connects to new nodes, and closes
@@ -148,14 +149,15 @@ class Transport final : public Network, private PortUser {
   // Returns the next time at which on_time() must be called.
   Time deadline() const;
 
-  // Tells all peers `batch`, the number of the latest write to this node's log. The peers remember
-  // the number, so that they can warn this node that writes are missing if it is ever restored from
-  // an old backup.
+  // Tells all peers how far this node has written its log. `batch` is the number of the latest
+  // write. The peers remember this number. If this node is ever restored from an old backup, they
+  // can then warn it that writes are missing.
   void tell_progress(uint64_t batch);
-  // Returns how many writes this node has made to its log, according to its peers, or 0 if no peer
-  // knows. The peers learn this number through tell_progress(). It reveals lost data: if a peer
-  // remembers 50 writes, but the log contains only 40, ten writes are missing. A peer cannot invent
-  // a number, because the node signs each number that it reports.
+  // Returns the number of this node's latest log write (batch) as its peers remember it, or 0 if no
+  // peer does. The peers learn the number through tell_progress(). It reveals lost data: if a peer
+  // remembers batch 50, but the log ends at batch 40, ten batches are missing.
+  //
+  // The number can be trusted, because this node accepts only numbers that it has signed itself.
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.
@@ -167,9 +169,10 @@ class Transport final : public Network, private PortUser {
   // wrong cluster name. A refusal because the peer has too many connections is temporary, and is
   // not counted.
   size_t refusing_count() const;
-  // Returns true if a peer may have stored the id of this node's data directory. A peer stores the
-  // id when it accepts a handshake from this node. An unanswered handshake counts too, because the
-  // peer may have accepted it and only the answer was lost.
+  // Returns true if a peer may have stored the id of this node's data directory. The id must then
+  // not change, or that peer would refuse this node. A peer stores the id when it accepts a
+  // handshake from this node. An unanswered handshake counts too, because the answer may have been
+  // lost.
   bool may_be_known() const;
   // Returns the newest protocol version that all members of the group understand. The leader must
   // not write log entries that need a newer version. A member that this node has not reached yet is
@@ -190,9 +193,8 @@ class Transport final : public Network, private PortUser {
     Outbound* outbound = nullptr;  // null: the group is neither connected nor connecting
     bool was_refused = false;      // at the last attempt, no process listened at the address
     std::string address;           // the address of the last attempt to connect
-    // True if this node has sent its handshake and has no answer yet. may_be_known() needs this:
-    // even if no answer ever arrives, the peer may have accepted the handshake and stored the id of
-    // this node's data directory.
+    // True if this node has sent its handshake and has no answer yet. The peer may have accepted
+    // the handshake even if no answer ever arrives, so may_be_known() must check this flag.
     bool asked = false;
     bool ready = false;  // the peer has accepted the handshake
     // True if TLS has just failed and the next attempt to connect will be made without TLS. Always
@@ -212,8 +214,8 @@ class Transport final : public Network, private PortUser {
     bool is_known = false;
     // True if the peer is in this node's own list of members. False if only other nodes say that it
     // is a member. In that case, this node still exchanges messages with the peer, but trusts it
-    // less. For example, a member can make this node shut down by refusing its handshake, but this
-    // peer cannot.
+    // less. For example, this node may shut down if a listed member refuses to talk to it, but
+    // never because an unlisted peer does.
     bool is_member = false;
     Link lanes[kLaneCount];
     bool tried = false;    // an attempt to connect has succeeded or failed
@@ -273,10 +275,10 @@ class Transport final : public Network, private PortUser {
   const TransportConfig config_;
   const GroupId group_;
   // The node ids in --peers, in ascending order. Two nodes compare their lists when they connect,
-  // to detect a wrong configuration.
+  // to detect a wrong configuration. They skip the comparison if either list is empty.
   //
-  // set_members() turns this check off by emptying the list. Once the members change, different
-  // lists are normal, because some nodes learn of a change later than others.
+  // Some nodes learn of a change of members later than others, so different lists are normal after
+  // a change. set_members() therefore empties this list.
   std::vector<uint64_t> voters_;
   NodeFile& node_file_;
   TransportOwner& owner_;
@@ -292,10 +294,10 @@ class Transport final : public Network, private PortUser {
     Endpoint client;
     Origin origin;
   };
-  // The unanswered requests to open a session. The key is a unique, made-up sender address, which
-  // begin_session() writes into the request in place of the client's. The answer comes back to that
-  // address, so end_session() can look up the request. Request ids would not work as keys, because
-  // two clients may use the same id.
+  // The unanswered requests to open a session. Request ids would not work as keys, because two
+  // clients may use the same id. So begin_session() gives each request a new, unique sender id, and
+  // uses that id as the key. The node addresses its answer to the same id, which lets end_session()
+  // find the request.
   std::unordered_map<uint64_t, Opening> openings_;
   bool may_be_known_ = false;
   uint64_t known_batch_ = 0;

@@ -19,10 +19,11 @@ namespace tally {
 namespace {
 
 constexpr Duration kHandshakeTimePerTurn = std::chrono::milliseconds(3);
-// How many IP addresses of other nodes this node remembers at most. TLS handshakes from these
-// addresses have their own budget of processor time, which an attacker's handshakes cannot use up.
-// The list needs a limit because nodes may keep changing their addresses, as in Kubernetes. The
-// oldest address is forgotten first.
+// How many IP addresses of other nodes this node remembers at most. A limit is needed because nodes
+// may keep changing their addresses, as in Kubernetes. The oldest address is forgotten first.
+//
+// The node reserves processor time for TLS handshakes from the remembered addresses, so that an
+// attacker's handshakes cannot crowd them out.
 constexpr size_t kNodeOriginsMax = 64;
 // The allowed algorithms for the TLS key exchange. Both are cheap, and every TLS 1.3 program
 // supports P-256 (RFC 8446, section 9.1). Expensive algorithms are left out, because an attacker

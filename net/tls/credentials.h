@@ -42,8 +42,8 @@ struct TlsIdentity {
 class TlsCredentials {
  public:
   // `directory` must contain the files tls.crt, tls.key and ca.crt. The certificate in tls.crt must
-  // belong to the node `self` in `cluster`. A client passes kNoNode as `self`. Its certificate must
-  // also be valid for `cluster`.
+  // be valid for `cluster`. A node passes its own id as `self`, and the certificate must name that
+  // id. A client passes kNoNode.
   TlsCredentials(std::string directory, std::string cluster, NodeId self);
 
   // Reads the files, or reads them again after they have changed. Later connections use the new

@@ -2,8 +2,10 @@
 // socket.
 //
 // receive() and send() work like the system calls recv() and send(), and never block. With TLS,
-// they also decrypt and encrypt the data. receive() never leaves decrypted data behind in OpenSSL's
-// buffers. epoll watches only the socket, so it would not wake the caller to read that data.
+// they also decrypt and encrypt the data.
+//
+// epoll watches only the socket, so it cannot wake the caller for data that waits in OpenSSL's
+// buffers. receive() therefore never leaves decrypted data behind in these buffers.
 #pragma once
 
 #include <sys/types.h>
@@ -18,7 +20,8 @@
 
 namespace tally {
 
-// The reason why a TLS connection failed, if it did so before any data was received.
+// Says why a TLS connection could not be set up. A connection counts as set up once it has received
+// data, so later failures are not reported here.
 enum class TlsTrouble : uint8_t {
   kNone,  // no failure, no TLS, or data was received before the failure
   // The TLS handshake was not completed, perhaps because the other side does not support TLS.
@@ -35,11 +38,11 @@ class Stream {
   Stream(Stream&& other) noexcept;
   Stream& operator=(Stream&& other) noexcept;
 
-  // Lets the other end of an incoming connection use TLS. The first byte received shows whether it
-  // does.
+  // Enables TLS on an incoming connection. The other side may still choose not to use TLS. The
+  // stream detects this from the first byte that it receives.
   // - `credentials` must outlive the stream.
-  // - `origin` is the IP address of the other end.
-  // - If `needs_certificate` is true, TLS is accepted only with a certificate.
+  // - `origin` is the IP address of the other side.
+  // - If `needs_certificate` is true, the other side must present a certificate when it uses TLS.
   // REQUIRES: nothing was received yet.
   void accept_tls(TlsCredentials& credentials, Origin origin, bool needs_certificate = true) {
     credentials_ = &credentials;

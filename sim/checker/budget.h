@@ -110,9 +110,8 @@ class Budget {
   // search steps.
   bool out_of_memory_ = false;
   uint64_t settled_count_ = 0;
-  // How many search steps the checker had taken, and how many operations it had put in order, when
-  // it last reported its progress to the caller. The next report contains only the increase since
-  // then.
+  // The values of spent_count_ (search steps) and settled_count_ (operations checked) at the last
+  // progress report. The next report contains only the increase since then.
   uint64_t reported_count_ = 0;
   uint64_t reported_op_count_ = 0;
 };

@@ -61,10 +61,10 @@ class Judge {
     verify();
   }
 
-  // Checks one counter's operations with the fast algorithm, which needs no search. Returns false
-  // if it finds a violation, and true in all other cases. If the algorithm cannot handle the
-  // counter, parts_[counter].answer is set to kNotApplicable, and judge_by_search() takes over
-  // later.
+  // Checks one counter's operations with solve_monotone(), the fast algorithm for counters that
+  // only rise or only fall. Returns false only if it finds a violation, so true does not mean that
+  // the counter is correct. If the algorithm cannot handle the counter, parts_[counter].answer is
+  // set to kNotApplicable, and judge_by_search() takes over later.
   //
   // The function writes only to parts_[counter], so several threads can check different counters at
   // the same time.
@@ -106,10 +106,10 @@ class Judge {
     options_.on_progress(op_count - std::min(op_count, budget.reported_op_count()), 0);
   }
 
-  // Combines the verdicts on `counters` into the overall verdict in result_. Returns false at the
-  // first counter with a violation. Later counters are ignored, because the checker may have
-  // skipped them once it had found the violation. If there is no violation but some counters are
-  // undecided, result_ explains the first of these.
+  // Combines the verdicts on `counters` into the overall verdict in result_.
+  // - If a counter has a violation, the function stops there and returns false. The counters after
+  //   it may not have been checked at all.
+  // - Otherwise, it returns true. If some counters are undecided, result_ describes the first one.
   bool sum_up(const std::vector<size_t>& counters) {
     for (size_t counter : counters) {
       Part& part = parts_[counter];

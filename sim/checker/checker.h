@@ -67,10 +67,10 @@ struct CheckResult {
   // The number of unanswered operations that the checker assumed to have taken effect. They are
   // part of `linearization`. The number is 0 unless the verdict is kOk.
   uint64_t unknown_used_count = 0;
-  // The number of unanswered increments that the checker did not need to explain the values that
-  // clients saw. The more there are, the more easily a bug can go unnoticed. For example, if the
-  // cluster wrongly applies an increment by 1 twice, the checker can attribute the extra 1 to an
-  // unanswered increment.
+  // The number of unanswered increments that the checker assumed to have had no effect. The more
+  // there are, the more easily a bug can go unnoticed. For example, suppose that the cluster
+  // wrongly applies an increment by 1 twice. If an unanswered increment by 1 is left over, the
+  // checker assumes that it caused the extra 1, and reports no violation.
   uint64_t unknown_unspent_count = 0;
   uint64_t states_visited = 0;  // the number of search steps for all counters together
   // Explains why the verdict is not kOk. The text names the counter, the operations involved, and
@@ -82,10 +82,8 @@ struct CheckResult {
   // increments by 1 both returned 1, although the counter never falls. False if they only show
   // where the violation became visible.
   //
-  // "By themselves" means that the history is still not linearizable if the answers of all other
-  // operations are ignored:
-  // - The other increments count as unanswered.
-  // - The other reads and rejected increments are removed.
+  // More precisely, the flag is true if the history would still not be linearizable even if only
+  // the operations in `culprits` had received answers.
   bool culprits_contradict = false;
   // The proof of a kOk verdict: an order of the operations that explains all answers. Empty for
   // other verdicts. Each element is the position of an operation in the history. Operations that
@@ -96,9 +94,9 @@ struct CheckResult {
   std::vector<uint32_t> linearization;
 };
 
-// A function that does one of several numbered tasks, such as checking the history of one counter.
-// `number` says which task to do, counted from 0. The function returns false if the later tasks can
-// be skipped, for example because it has found a wrong answer.
+// A function that does one part of a larger job, such as checking one of several counters. `number`
+// says which part, counted from 0. The function returns false if the later parts can be skipped,
+// for example because it has already found a violation.
 using Task = std::function<bool(size_t number)>;
 // A function that runs task(0) to task(count - 1), and returns when they have all finished. It may
 // run them in any order and on any threads.

@@ -56,8 +56,8 @@ class ContradictionFinder {
 
  private:
   // Returns true if the answers to the operations in `kept` are enough to prove that the history is
-  // not linearizable. To find out, the function checks the history as if no other operation had
-  // received an answer.
+  // not linearizable. To find out, the function erases all other answers and checks the history
+  // again. If a violation remains, the answers in `kept` must be to blame.
   // REQUIRES: `kept` is sorted.
   bool contradict(const std::vector<uint32_t>& kept) {
     if (kept.empty() || states_left_ == 0) return false;
@@ -81,10 +81,9 @@ class ContradictionFinder {
     return answer == Answer::kViolation;
   }
 
-  // Subtracts the cost of checking one history from states_left_, the remaining work budget of the
-  // search for contradicting operations. The cost grows with the size of the history and with the
-  // number of steps that the check took. A step costs more if there are many unanswered increments,
-  // because they slow the check down.
+  // Subtracts the cost of one linearizability check from states_left_, which limits the total work
+  // of this class. The cost grows with the size of the history and with the number of steps that
+  // the check took. Unanswered increments slow the check down, so they make each step cost more.
   void pay(const Budget& budget) {
     constexpr uint64_t kOpsPerState = 16;
     const uint64_t op_count = weaker_.completed.size() + weaker_.ambiguous.size();
@@ -93,10 +92,10 @@ class ContradictionFinder {
     states_left_ -= std::min(states_left_, cost);
   }
 
-  // Copies the history into weaker_, but erases the answers of all operations that are not in
-  // `kept`:
-  // - Successful increments become unanswered ones, which may or may not have taken effect.
-  // - Reads and rejected increments are left out entirely, because they do not change the counter.
+  // Builds weaker_, a copy of the history in which only the operations in `kept` have answers.
+  // Checking this copy shows whether these answers alone cause a violation. In the copy:
+  // - Other successful increments become unanswered ones, which may or may not have taken effect.
+  // - Other reads and rejected increments are left out, because they do not change the counter.
   void weaken(const std::vector<uint32_t>& kept) {
     weaker_.clear();
     weaker_.history = ops_.history;
@@ -117,10 +116,10 @@ class ContradictionFinder {
       weaker_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // weaker_ is a copy of the history in which only the operations in `kept` have answers. Add the
-    // other successful increments to it as if they had got no answer. Skip an increment if it was
-    // invoked after all operations in `kept` had returned, because it came too late to influence
-    // them.
+    // Now add the successful increments that are not in `kept`. Leave out their answers, so that
+    // the check may assume either that they took effect or that they did not. Skip increments that
+    // were invoked after all operations in `kept` had returned, because they came too late to
+    // matter.
     for (const Completed& op : ops_.completed) {
       if (!op.is_increment() || op.invoke > ret_max || is_kept(op.index)) continue;
       const Operation& whole = (*ops_.history)[op.index];

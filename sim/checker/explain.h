@@ -16,8 +16,9 @@ std::string quoted(std::string_view name);
 // numbers are the times of the operation's invocation and return, in nanoseconds.
 std::string describe(const Operation& op);
 
-// Returns the range in which an increment must leave the counter, in the form "[lower, upper]". A
-// missing bound is printed as -inf or inf.
+// An increment can set a lower and an upper bound for the counter's new value. This function
+// returns the bounds of `op` in the form "[lower, upper]". A missing bound is printed as -inf or
+// inf.
 std::string describe_bounds(const Operation& op);
 
 // Describes the first few operations in a list, and says how many more there are. `indexes`

@@ -58,9 +58,9 @@ constexpr uint32_t kNoNode = ~uint32_t{0};
 // charged this much against the checker's memory limit.
 constexpr uint64_t kHeightBytes = 128;
 
-// A group of increments that have an unknown outcome and the same delta, such as all increments by
-// 10. They are interchangeable, so the checker always uses the oldest unused one to explain a rise
-// of the counter. A single count is then enough to say which increments have been used.
+// All unanswered increments that have the same delta, such as all increments by 10. They are
+// interchangeable, so the checker always picks the oldest one that it has not picked yet. It
+// therefore only has to remember a count: 3 means that it has picked the three oldest.
 struct Level {
   uint64_t delta = 0;
   uint32_t released_count = 0;    // how many were invoked by the current stage's time limit
@@ -69,9 +69,9 @@ struct Level {
 
 // Returns the distinct deltas of the increments in `pool`, from the smallest to the largest.
 std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
-  // Collect the deltas, and skip most duplicates at once, so that there is less to sort. To keep
-  // this fast, compare each delta only with the first kFew that were collected. There are rarely
-  // more distinct deltas than that. Any remaining duplicates are removed after sorting.
+  // Collect the delta of each increment. Skip most duplicates right away, so that there is less to
+  // sort. To keep this fast, compare each delta only with the first kFew that were collected. There
+  // are rarely more distinct deltas than that. Any remaining duplicates are removed after sorting.
   std::vector<uint64_t> deltas;
   constexpr size_t kFew = 16;
   for (const PoolOp& op : pool) {
@@ -86,12 +86,12 @@ std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
   return deltas;
 }
 
-// Implements fill_chain(): finds unanswered increments that explain why the counter rose. Each
-// element of `stages` describes one rise, and the class handles them in order.
+// Implements fill_chain(). A counter's value can jump because of increments whose clients got no
+// answer. This class finds increments that add up to each jump in `stages`, one jump at a time.
 //
-// A rise can have several explanations. Suppose that we know only that the counter rose by 7 or
-// more. The cause may be seven increments by 1, or one increment by 10. The class keeps both
-// explanations, because only later rises show which one is right.
+// Sometimes only a minimum is known: a rejected increment may show that the counter rose by at
+// least 7. The cause may be seven increments by 1, or one increment by 10. The class keeps both
+// possibilities, because only later jumps show which one is right.
 class ChainFiller {
  public:
   ChainFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
@@ -126,10 +126,11 @@ class ChainFiller {
   }
 
  private:
-  // A partial solution: a choice of unanswered increments that explains the counter's rises so far.
+  // A partial solution. For each jump in the counter's value so far, it names unanswered increments
+  // that add up to the jump, such as +1 and +2 for a jump from 5 to 8.
   // - `parent`: the shorter solution that this one extends, as an index into nodes_.
-  // - `stage`: the last rise that it explains, as an index into stages_.
-  // - `height`: the counter's value after that rise.
+  // - `stage`: the last jump that this solution covers, as an index into stages_.
+  // - `height`: the counter's value after that jump.
   struct Node {
     uint32_t parent;
     uint32_t stage;
@@ -144,9 +145,8 @@ class ChainFiller {
 
   uint32_t* used_by(uint32_t node) { return used_.data() + size_t{node} * levels_.size(); }
 
-  // Lets the search use all increments that were invoked at or before the time `limit`. The search
-  // is about to explain a value that the counter had reached by that time, so later increments
-  // cannot have contributed to it.
+  // Marks all increments that were invoked at or before the time `limit` as available. The caller
+  // is looking for increments that took effect by that time, so later ones are of no use yet.
   void release(int64_t limit) {
     while (released_ < pool_.size() && pool_[released_].invoke <= limit) {
       ++level_of(pool_[released_].delta).released_count;
@@ -159,26 +159,26 @@ class ChainFiller {
     by_height_.clear();
   }
 
-  // Returns true if the requirement stages_[s] can be skipped, because meeting the next requirement
-  // also meets this one.
+  // Each element of stages_ is a requirement, such as "the counter reaches 5 by time 10". Returns
+  // true if stages_[s] can be skipped, because meeting the next requirement also meets this one.
   //
-  // For example, the counter must reach 5 by time 10, and 8 by time 20. Suppose that no increment
-  // was invoked between these times. The increments that bring the counter to 8 were then all
-  // available by time 10, so it can also reach 5 in time.
+  // For example, let the next requirement be "8 by time 20". If no increment was invoked between
+  // the times 10 and 20, all increments that lead to 8 were invoked by time 10. So the counter can
+  // also reach 5 in time.
   //
-  // A requirement is never skipped if a successful operation lies between it and the next.
+  // This shortcut applies only if no successful operation lies between the two requirements.
   bool is_implied_by_next(uint32_t s) const {
     if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
   }
 
-  // Looks for unanswered increments that explain one rise of the counter, stages_[stage_index].
-  // Adds them to `node`, a partial solution that explains the earlier rises. Returns false if the
-  // checker has reached its limit of work or memory.
+  // Extends the partial solution `node` by the next jump in the counter's value,
+  // stages_[stage_index]. To do so, it looks for unanswered increments that add up to the jump.
+  // Returns false if the checker has reached its limit on work or memory.
   //
-  // Several totals may fit, and each gives a new partial solution. The function finds them by
-  // rounding the rise up to a multiple of each size of increment. For example, for a rise of at
-  // least 7, with increments by 1 and by 10, it tries the totals 7 and 10.
+  // If only a minimum is known for the jump, the function may create several solutions. For
+  // example, suppose that the jump is at least 7, and there are increments by 1 and by 10. The
+  // function rounds 7 up to a multiple of each delta, so it tries jumps of 7 and of 10.
   bool expand(uint32_t node, uint32_t stage_index) {
     const Stage& stage = stages_[stage_index];
     const uint64_t height = std::max(nodes_[node].height, stage.from);
@@ -200,12 +200,12 @@ class ChainFiller {
     return true;
   }
 
-  // Tries to raise the counter from `from` by exactly `amount`, using only increments that the
-  // partial solution nodes_[node] has left unused. Large increments are used first: for 12, the
-  // function prefers 10 + 1 + 1 to twelve increments by 1.
+  // Looks for increments that raise the counter from `from` by exactly `amount`. Skips those that
+  // were already chosen for earlier jumps, in the partial solution nodes_[node]. Large increments
+  // are chosen first: for 12, the function prefers 10 + 1 + 1 to twelve increments by 1.
   //
-  // On success, the result is a new partial solution. It is stored in by_height_, unless another
-  // one reaches the same counter value and leaves equally or more useful increments unused.
+  // On success, the function stores the extended solution in by_height_, unless an equally good or
+  // better solution already reaches the same counter value (see keep()).
   //
   // Returns false only if the search has reached its limit on steps or memory.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
@@ -240,21 +240,21 @@ class ChainFiller {
     return budget_.spend(comparison_count / kComparisonsPerState);
   }
 
-  // Decides whether `candidate`, a choice of unanswered increments, is worth keeping. `others`
-  // holds the best choices so far that bring the counter to the same value. A choice is better if
-  // the increments that it leaves unused can explain more of what follows.
+  // Decides whether the partial solution `candidate` is worth keeping. `others` holds the best
+  // solutions so far that bring the counter to the same value. A solution is better if it saves
+  // more small increments for later (see leaves_finer()).
   //
   // Returns false if one of `others` is at least as good as `candidate`. Otherwise, adds
-  // `candidate` to `others`, removes the choices that are worse, and returns true.
+  // `candidate` to `others`, removes the solutions that are worse, and returns true.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
-      // Drop `candidate` if the solution `other` is at least as good.
+      // Drop `candidate` if an existing solution is at least as good.
       //
-      // Returning in the middle of the loop is safe, because nothing has been removed from `others`
-      // yet. The loop removes only solutions that `candidate` beats, and `other` would beat those
-      // too. But no solution in `others` ever beats another.
+      // The loop compacts the vector in place, but returning early cannot leave it half compacted.
+      // If `candidate` had beaten an earlier element, `other` would beat that element too. This is
+      // impossible, because the vector never holds a solution that another element beats.
       if (leaves_finer(other, candidate)) return false;
       if (!leaves_finer(candidate, other)) others[kept++] = other;
     }
@@ -263,12 +263,12 @@ class ChainFiller {
     return true;
   }
 
-  // Compares two partial solutions, `a` and `b`, by the increments that each has left over for
-  // explaining later rises of the counter. Returns true if those of `a` are at least as useful as
-  // those of `b`.
+  // Returns true if the solution `a` is at least as good as `b`. The better solution is the one
+  // that leaves more small increments unused, because they are more flexible: ten increments by 1
+  // can make any sum from 1 to 10, but one increment by 10 cannot.
   //
-  // Small increments are more useful than large ones: ten increments by 1 can explain any rise from
-  // 1 to 10, but one increment by 10 cannot. The top of this file has the exact definition.
+  // More precisely, for each delta d, add up the used increments by d or less. This sum must never
+  // be greater for `a` than for `b`.
   // REQUIRES: the increments used by `a` and by `b` have the same sum, which is below 2^64.
   bool leaves_finer(uint32_t a, uint32_t b) {
     uint64_t sum_a = 0;
@@ -281,8 +281,8 @@ class ChainFiller {
     return true;
   }
 
-  // Writes the solution into `filling`: the unanswered increments that the search has chosen, in
-  // the order in which they take effect. nodes_[node] is the last step of the solution.
+  // Writes the final result into `filling`: the unanswered increments that took effect, in order.
+  // The function finds them by following the `parent` links from nodes_[node] back to the root.
   void collect(uint32_t node, Filling& filling) {
     std::vector<uint32_t> path;
     for (uint32_t n = node; n != 0; n = nodes_[n].parent) path.push_back(n);
@@ -298,9 +298,9 @@ class ChainFiller {
       }
       filling.ends[nodes_[path[i]].stage] = static_cast<uint32_t>(filling.ops.size());
     }
-    // Set filling.ends for the rises of the counter that run() has skipped. filling.ops lists the
-    // increments of all rises, one rise after another, and those of rise s end at filling.ends[s].
-    // A skipped rise has no increments, so it ends at the same position as the rise before it.
+    // filling.ends[s] is the position in filling.ops at which the increments for stages_[s] end.
+    // The loop above has left it at 0 for the stages that run() skipped. A skipped stage has no
+    // increments, so give it the same end as the stage before it.
     for (size_t s = 1; s < stages_.size(); ++s) {
       filling.ends[s] = std::max(filling.ends[s], filling.ends[s - 1]);
     }
@@ -312,18 +312,18 @@ class ChainFiller {
   std::vector<Level> levels_;
   size_t released_ = 0;
   std::vector<Node> nodes_;  // element 0 is the starting point, which uses no increments
-  // A table of how many increments of each size each partial solution uses. It has one row for each
-  // solution in nodes_, and one column for each size in levels_. With the sizes 1 and 10, for
-  // example, the row {2, 3} means two increments by 1 and three increments by 10. The table is
-  // stored row by row.
+  // A table that counts the increments used by each partial solution. It has one row per solution
+  // and one column per delta. With the deltas 1 and 10, for example, the row {2, 3} means two
+  // increments by 1 and three increments by 10. The table is stored row by row. Its rows are in the
+  // order of nodes_, and its columns in the order of levels_.
   std::vector<uint32_t> used_;
-  // The partial solutions that the search will extend next, as positions in nodes_. The search
-  // explains the counter's rises one after another, by choosing increments whose clients got no
-  // answer. A partial solution is one such choice for all rises before the current one.
+  // The partial solutions that run() will extend next, as indexes into nodes_. run() handles the
+  // jumps in the counter's value one at a time. While it works on the third jump, for example, each
+  // of these solutions covers the first two.
   std::vector<uint32_t> frontier_;
-  // The partial solutions found so far for the rise of the counter that the search is working on.
-  // Each is a position in nodes_, and the key is the counter value that it reaches. Before the
-  // search moves on to the next rise, it copies these solutions to frontier_.
+  // The new partial solutions that run() has made by extending those in frontier_. The key is the
+  // counter value that a solution reaches, and each solution is an index into nodes_. When all of
+  // frontier_ has been extended, the new solutions replace it.
   std::map<uint64_t, std::vector<uint32_t>> by_height_;
 };
 

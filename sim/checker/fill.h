@@ -31,25 +31,26 @@
 
 namespace tally::sim::checker {
 
-// A rise of the counter that no successful operation explains. For example, a read returns 5, and
-// the next successful operation is a read that returns 8 at time 100. The missing 3 must come from
-// increments whose clients got no answer, and must have been added by time 100.
+// A jump in the counter's value that no successful operation has caused. For example, a read
+// returns 5, and the next successful operation is a read that returns 8 at time 100. The missing 3
+// must come from increments whose clients got no answer, and must have been added by time 100.
 //
-// A counter that only falls is handled by the same code: its values are mirrored, so that it
-// appears to rise. MonotoneSolver::height() has done this conversion for `from`, `low` and `high`.
+// If a counter only falls, the caller mirrors its values, so that the counter appears to rise (see
+// MonotoneSolver::height()).
 struct Stage {
-  // The value from which the counter must rise. It is the result of the previous successful
-  // operation.
+  // The counter's value before the jump, which is the result of the previous successful operation.
   uint64_t from;
   // The counter must reach a value between `low` and `high`, both inclusive. The two are equal if
   // the exact value is known, for example because a read returned it.
   uint64_t low;
   uint64_t high;
-  // The deadline for this rise of the counter, such as the time at which a read returned the higher
-  // value. Only increments that were invoked by this time can have contributed to the rise.
+  // The latest time at which the counter can have jumped to its new value. For example, if a read
+  // returned the new value at time 100, the jump happened by then. Increments that were invoked
+  // later cannot have contributed to it.
   int64_t limit;
-  // How many successful operations take effect before this rise of the counter. For example, 3
-  // means that the counter rises between the third and the fourth operation.
+  // The position of this jump in the counter's value among the successful operations. For example,
+  // 3 means that unanswered increments raised the counter between the third and the fourth
+  // successful operation.
   uint32_t item;
 
   bool is_exact() const { return low == high; }
@@ -64,32 +65,32 @@ struct PoolOp {
   uint32_t index;  // position in the history
 };
 
-// The result of fill_chain() and fill_any(). If the counter has risen by more than the answered
-// increments add up to, these functions choose unanswered increments that make up the difference.
-// For a difference of 3, for example, they could choose an increment by 1 and an increment by 2.
+// The result of fill_chain() and fill_any(). These functions find out which increments took effect
+// although their clients got no answer. For example, if the counter jumped from 5 to 8 between two
+// successful operations, they could choose an increment by 1 and an increment by 2.
 struct Filling {
-  // The increments that are assumed to have taken effect, although their clients got no answer.
+  // The increments whose clients got no answer, but which took effect according to the checker.
   // They are listed in the order in which they took effect. Each element is the position of an
   // increment in the history.
   std::vector<uint32_t> ops;
-  // Says which increments in `ops` explain which rise of the counter. ends[i] is the position in
-  // `ops` at which the increments for rise i end. For example, {2, 3} means that ops[0] and ops[1]
-  // explain the first rise, and ops[2] explains the second.
+  // Divides `ops` into one range for each jump in the counter's value. ends[i] is the end of the
+  // range for jump i. For example, {2, 3} means that ops[0] and ops[1] caused the first jump, and
+  // ops[2] caused the second.
   std::vector<uint32_t> ends;
 };
 
-// Says which requirement fill_chain() or fill_any() could not meet. These functions choose
-// increments to meet a list of requirements, `stages`, such as "the counter reached 8 by time 100".
-// `stage` is an index into this list.
-// - If the function returned kViolation, no choice of increments meets this requirement together
-//   with all earlier ones.
-// - If it returned kUndecided, it reached its limit on work or memory at this requirement.
+// Says where fill_chain() or fill_any() failed. These functions get a list of requirements, such as
+// "the counter reached 8 by time 100". `stage` is the index of the requirement that failed.
+// - After kViolation: the available increments cannot meet both this requirement and all earlier
+//   ones.
+// - After kUndecided: the function reached its limit on work or memory at this requirement.
 struct FillFailure {
   uint32_t stage = 0;
 };
 
-// Returns true if the deltas in `pool` are multiples of each other, such as 1, 10 and 100, or are
-// all equal. The fast function fill_chain() works only for such deltas.
+// Returns true if each delta in `pool` divides all larger ones, as with 1, 10 and 100. This
+// includes the case that all deltas are equal. The fast function fill_chain() works only for such
+// deltas.
 bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 
 // Finds out which increments in `pool` took effect, although their clients never learned the
@@ -105,14 +106,14 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// Chooses increments from `pool` that explain all the rises of the counter in `stages`, by trying
-// combinations of them. Sets `filling` if it succeeds, and otherwise `failure`.
+// Does the same job as fill_chain(), but also works for deltas that do not divide one another, such
+// as 3 and 5. It is slower, because it tries combinations of the increments in `pool`. Sets
+// `filling` if it succeeds, and otherwise `failure`.
 //
-// This is slower than fill_chain(), but it also works for deltas that do not divide one another,
-// such as 3 and 5.
-//
-// REQUIRES: every stage ends at an exactly known value (low == high); `pool` is sorted by (invoke,
-// index); the time limits of the stages never decrease.
+// REQUIRES:
+// - Every element of `stages` has low == high.
+// - Stage::limit never decreases from one element to the next.
+// - `pool` is sorted by (invoke, index).
 Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                 Filling& filling, FillFailure& failure);
 

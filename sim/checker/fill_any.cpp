@@ -45,13 +45,13 @@ constexpr uint64_t kSubsetWorkMax = 200'000'000;
 // The maximum number of dead ends that the search remembers. A dead end is a situation from which
 // the search had to backtrack. Remembering it saves exploring it a second time, but costs memory.
 constexpr size_t kDeadEndCountMax = 1'000'000;
-// Visiting this many elements of AnyFiller::classes_ takes about as long as one step of the search.
-// So it counts as one step towards the search's limit on steps.
+// The checker's work is limited to a number of search steps, also called states. A loop over this
+// many distinct deltas takes about as long as one step, so it is counted as one.
 constexpr uint64_t kClassesPerState = 1024;
 
-// A group of increments that got no answer and have the same delta, such as 10. Once invoked, they
-// are interchangeable: any of them can account for a rise of the counter by 10. So the search
-// simply uses them in the order of their invocation, and only has to remember how many it has used.
+// All unanswered increments that have the same delta, such as all increments by 10. They all have
+// the same effect on the counter. So the search always picks the oldest one that it has not used
+// yet, and only has to remember how many it has used.
 struct Class {
   uint64_t delta;
   std::vector<uint32_t> indexes;  // positions in the history, sorted by invocation
@@ -63,10 +63,10 @@ struct Class {
 
 constexpr size_t kNoLimit = ~size_t{0};
 
-// The limits for one attempt to explain the jumps in the counter's value. For each jump, the search
-// looks for unanswered increments that add up to it, such as +1 and +2 for a jump from 5 to 8. The
-// first attempt has low limits, so it ends quickly. If it finds no solution, the search starts
-// again with higher limits.
+// The limits for one pass of the search. If the counter jumped from 5 to 8 between two successful
+// operations, the search looks for increments with an unknown outcome that add up to 3. The first
+// pass has low limits, so it ends quickly. If it finds no solution, the search starts a new pass
+// with higher limits.
 struct Pass {
   // The maximum number of unanswered increments that the search may combine to explain one jump in
   // the counter's value. With a maximum of 2, a jump by 12 can be 10 + 2, but not 10 + 1 + 1.
@@ -75,16 +75,15 @@ struct Pass {
   // change of the counter. For a change from 5 to 8, for example, +3 is one combination, and +1
   // with +2 is another.
   size_t choice_max;
-  // How many recent increments the search considers when it looks for some that add up to a jump in
-  // the counter's value. With 64, it uses only the deltas of the last 64 that were invoked before
-  // the jump. This saves time and is usually enough, because most increments take effect soon after
-  // they are invoked.
+  // Limits the search to recent increments. With 64, for example, the search builds its sums only
+  // from deltas that occur among the 64 most recently invoked increments. This saves time and is
+  // usually enough, because most increments take effect soon after they are invoked.
   //
-  // The last increment of a sum is exempt from this limit. For example, if the sum is still 3 short
-  // of the jump, any unused increment by 3 will do, however old.
+  // An older increment may still complete a sum. For example, if exactly 3 is missing, any unused
+  // increment by 3 will do.
   size_t recent_max;
-  // How many times the search may backtrack in one attempt. If it needs more, it starts a new
-  // attempt with the next element of kPasses, which allows more work.
+  // How many times the search may backtrack in this pass. If that is not enough, the search starts
+  // over with the next pass, which has higher limits.
   size_t dead_end_max;
 
   bool tries_all() const { return size_max == kNoLimit; }
@@ -100,9 +99,9 @@ struct Part {
   uint32_t cls;
   uint32_t count;
 };
-// A combination of increments that adds up to one jump in the counter's value. For a jump by 12,
-// this could be one increment by 10 and two increments by 1. The largest delta comes first. Several
-// elements may have the same delta.
+// A combination of increments that adds up to a required amount. For 12, this could be one
+// increment by 10 and two increments by 1. The largest delta comes first. The two increments by 1
+// may be stored as one Part with a count of 2, or as two Parts.
 using Choice = std::vector<Part>;
 
 // One frame on the stack of the backtracking search. Each frame deals with one jump in the
@@ -110,38 +109,36 @@ using Choice = std::vector<Part>;
 // combinations of unanswered increments that could have caused the jump, and says which combination
 // is being tried now.
 struct Frame {
-  // The combinations of increments that could have taken the counter from one observed value to the
-  // next. If `tries_all` is true, there may be too many to store, so the vector holds only the
-  // combination that is being tried now.
+  // The combinations of increments to try for this jump in the counter's value. In an exhaustive
+  // search (`tries_all`), there may be too many to store. They are then computed one at a time, and
+  // the vector holds only the current one.
   std::vector<Choice> choices;
-  // The position in `choices` of the next combination of increments to try. If `next` is above 0,
-  // the search is currently trying choices[next - 1].
+  // The index of the next element of `choices` to try. If `next` is above 0, the search is
+  // currently trying choices[next - 1].
   size_t next = 0;
   size_t released_before = 0;  // how many increments the previous gap could use (see released_)
   uint64_t held_bytes = 0;
-  // True if the search tries every combination of increments that could explain this frame's rise
-  // of the counter. False if it tries only a few. A complete list could be too long to store, so
-  // next_filling() computes its combinations one at a time.
+  // True if the search tries all combinations of increments that add up to the required amount, and
+  // false if it tries only a few. There may be too many to store them all, so next_filling() then
+  // computes them one at a time.
   bool tries_all = false;
 };
 
-// A summary of the increments that the search has not used yet:
-// - `left` counts those that add exactly `delta`.
-// - `divisor` and `total` describe those that add `delta` or less.
+// An entry in a list of the unused increments. The list has one entry per delta, largest first.
+// Each entry also summarises the suffix of the list that starts with it, in `divisor` and `total`.
 //
-// The summary lets the search see early that a jump in the counter's value is impossible. For
-// example, increments by 6 and 4 can never add up to 7, because both are even.
+// The summary lets the search see early that a sum cannot be reached. For example, increments by 6
+// and 4 can never add up to 7, because both are even.
 struct Suffix {
   uint32_t cls;
   uint64_t left;  // the number of unused increments in this class
   uint64_t delta;
-  // The greatest common divisor of all increments of size `delta` or less that the search has not
-  // chosen yet. Any sum of these increments is a multiple of this divisor. For example, increments
-  // by 4 and 6 have the divisor 2, so the search need not try to reach an odd sum.
+  // The greatest common divisor of the deltas in this entry and all later entries of the list. Any
+  // sum of these deltas is a multiple of it. For example, 6 and 4 have the divisor 2, so they
+  // cannot add up to an odd number.
   uint64_t divisor;
-  // The sum of all increments of size `delta` or less that the search has not chosen yet. If the
-  // counter must rise by more than this sum, these increments are not enough, so the search need
-  // not try their combinations.
+  // The sum of all increments in this entry and all later entries of the list. If the search needs
+  // a larger sum, it can give up on these increments without trying any combination of them.
   unsigned __int128 total;
 };
 
@@ -172,14 +169,14 @@ class AnyFiller {
         return Answer::kViolation;
       }
     }
-    // This line is never reached. The last round of the loop tries every combination of increments,
-    // so it always returns an answer, even if only kUndecided.
+    // This line is never reached. The last pass skips no combination of increments, so it ends with
+    // a solution, a violation or an exhausted budget. The loop returns in all three cases.
     return Answer::kUndecided;
   }
 
  private:
-  // Finds the first group of unanswered increments in which each increment adds at least `delta`.
-  // Returns the group's position in classes_, or classes_.size() if there is no such group.
+  // Returns the index of the first element of classes_ whose delta is at least `delta`, or
+  // classes_.size() if there is none. classes_ has one element per delta, smallest first.
   size_t class_of(uint64_t delta) const {
     const auto it = std::lower_bound(classes_.begin(), classes_.end(), delta,
                                      [](const Class& c, uint64_t d) { return c.delta < d; });
@@ -204,8 +201,9 @@ class AnyFiller {
     frames_.pop_back();
   }
 
-  // Makes one attempt, within the limits in `pass`, to find unanswered increments that add up to
-  // each jump in the counter's value. For a jump from 5 to 8, these could be +1 and +2. Returns:
+  // Runs the search once, within the limits in `pass`. Wherever the counter jumped between two
+  // successful operations, say from 5 to 8, the search looks for increments with an unknown outcome
+  // that add up to the difference. Returns:
   // - kOk if it found a solution, which is then in frames_.
   // - kViolation if it tried everything, and there is no solution.
   // - kNotApplicable if it found no solution, but `pass` did not let it try everything.
@@ -227,10 +225,10 @@ class AnyFiller {
     return Answer::kOk;
   }
 
-  // Moves the search on to the next unexplained rise of the counter, such as from 5 to 8. Pushes a
-  // frame onto frames_, with the combinations of increments that could explain this rise. If the
-  // search has already failed in the same situation, the frame gets no combinations, which makes
-  // the search backtrack at once.
+  // Starts work on the next jump in the counter's value, such as from 5 to 8. Lists combinations of
+  // increments that add up to the jump, and pushes the list onto the stack frames_. The list stays
+  // empty if the search has already failed at this jump with the same increments left. The search
+  // then backtracks at once.
   //
   // Returns false if the checker has reached its limit on steps or memory.
   bool enter(const Pass& pass) {
@@ -267,10 +265,10 @@ class AnyFiller {
     }
   }
 
-  // Tries the next combination of increments that could explain the current gap in the counter's
-  // values, such as 2 + 3 for a gap from 10 to 15. Returns:
+  // Tries the next combination of increments that adds up to the current jump in the counter's
+  // value. For a jump from 10 to 15, for example, 3 + 2 may follow 4 + 1. Returns:
   // - true if there was another combination.
-  // - false if all have been tried. The search has then backtracked to the previous gap.
+  // - false if all have been tried. The search has then backtracked to the previous jump.
   // - nullopt if the search has reached its limit on work.
   std::optional<bool> advance() {
     Frame& frame = frames_.back();
@@ -293,9 +291,9 @@ class AnyFiller {
     return false;
   }
 
-  // Records a dead end, so that the search need not explore it again. At a dead end, the search has
-  // found no way to explain both the current jump in the counter's value and all later jumps. The
-  // record names the current jump, and the increments that earlier jumps had already used up.
+  // Records that the search has hit a dead end and must backtrack, so that it need not explore the
+  // same dead end again. The record says how far the search had got (an index into stages_), and
+  // which increments it had used to get there.
   //
   // The records only save time. So the function adds no more once there are kDeadEndCountMax of
   // them, or once they take half of the allowed memory.
@@ -311,17 +309,17 @@ class AnyFiller {
     dead_end_hashes_.insert({frames_.size() - 1, used_hash_});
   }
 
-  // Returns the hash of one increment from classes_[c], a group of interchangeable increments. The
-  // hash of a set of increments is the sum of their hashes, so it does not depend on the order in
-  // which the search chose them (see used_hash_).
+  // Returns the hash of an increment that has the delta classes_[c].delta. All increments with the
+  // same delta have the same hash. The hash of a set of increments is the sum of their hashes, so
+  // their order does not matter (see used_hash_).
   static uint64_t hash_of(uint32_t c) {
     const uint64_t bits = (uint64_t{c} + 1) * 0x9E3779B97F4A7C15U;
     return (bits ^ (bits >> 32)) * 0xD6E8FEB86659FD93U;
   }
 
-  // Counts the unanswered increments that the search currently assumes to have taken effect.
-  // Returns one count for each size of increment, smallest size first. dead_ends_ stores such
-  // lists, so that the search can recognise a choice of increments that has already failed.
+  // Returns how many increments the search has used so far, with one count per delta, smallest
+  // delta first. With the deltas 3 and 5, for example, {2, 0} means two increments by 3 and none by
+  // 5. dead_ends_ stores such lists, to recognise choices that have already failed.
   std::vector<uint32_t> used_counts() const {
     std::vector<uint32_t> counts;
     counts.reserve(classes_.size());
@@ -329,8 +327,8 @@ class AnyFiller {
     return counts;
   }
 
-  // Adds `choice` to the combinations of increments that the search will try as explanations for
-  // the current rise of the counter. Returns false if there is not enough memory.
+  // Appends `choice`, a combination of increments, to the combinations that the search will try
+  // next. Returns false if there is not enough memory.
   bool add_choice(const Choice& choice) {
     Frame& frame = frames_.back();
     const uint64_t bytes = 2 * sizeof(Choice) + choice.size() * sizeof(Part);
@@ -340,10 +338,9 @@ class AnyFiller {
     return true;
   }
 
-  // Lists combinations of unanswered increments that add up to `amount`, a jump in the counter's
-  // value. Increments that already explain an earlier jump are left out. The list goes into
-  // frames_.back(). `pass` says how many combinations may be listed, and how many increments each
-  // may have. Returns false if the checker has reached its limit of work or memory.
+  // Lists combinations of unused increments that add up to `amount`, such as 4 + 1 and 3 + 2 for 5.
+  // Stores them in frames_.back().choices. `pass` limits the number and the length of the
+  // combinations. Returns false if the checker has reached its limit on work or memory.
   bool list_choices(const Pass& pass, uint64_t amount) {
     const size_t single = class_of(amount);
     if (single < classes_.size() && classes_[single].delta == amount &&
@@ -382,8 +379,8 @@ class AnyFiller {
     const uint64_t amount = amount_of(frames_.size() - 1);
     if (!budget_.spend(1 + list_suffixes(amount) / kClassesPerState)) return std::nullopt;
     uint64_t rest = choice.empty() ? amount : 0;
-    // The loop collects increments that add up to `amount`. It tries the largest deltas first.
-    // `rest` is the amount that is still missing, and suffixes_[at] has the delta to try next.
+    // The loop collects increments that add up to `amount`, largest first. `rest` is the amount
+    // that is still missing. The next increment to try adds suffixes_[at].delta.
     size_t at = 0;
     bool back = !choice.empty();
     while (back || rest > 0) {
@@ -401,10 +398,10 @@ class AnyFiller {
       choice.push_back({suffix.cls, static_cast<uint32_t>(count)});
       rest -= count * suffix.delta;
     }
-    // `choice` may have grown, so count the growth against the search's memory limit.
-    // frame.held_bytes is the amount counted so far. It becomes the size of the frame or the size
-    // of `choice`, whichever is larger. Their sum would be more exact, but the larger size is at
-    // least half of the sum, which is good enough.
+    // The vector `choice` may have grown, so charge its memory to the budget. frame.held_bytes has
+    // been charged already, so charge only the excess. That earlier charge also had to cover the
+    // Frame object, so the total is too low. But it is at least half of the real memory use, which
+    // is good enough.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
@@ -435,9 +432,8 @@ class AnyFiller {
     return at + 1;
   }
 
-  // Returns the position in suffixes_ of the entry for the group of increments classes_[cls].
-  // suffixes_ has one entry for each delta that the search can still use. It is sorted from the
-  // largest delta to the smallest, which allows a binary search.
+  // Returns the index of the element of suffixes_ that has the same delta as classes_[cls].
+  // suffixes_ is sorted from the largest delta to the smallest, which allows a binary search.
   size_t place_of(uint32_t cls) const {
     const auto it =
         std::lower_bound(suffixes_.begin(), suffixes_.end(), classes_[cls].delta,
@@ -445,10 +441,9 @@ class AnyFiller {
     return static_cast<size_t>(it - suffixes_.begin());
   }
 
-  // Lists the unused increments that are smaller than `amount`, so that the search can combine them
-  // to reach that sum. The list is stored in suffixes_, with one element for each size of
-  // increment, largest first. Returns how many sizes were examined, which the caller counts towards
-  // the search's work limit.
+  // Fills suffixes_ with the increments from which a sum of `amount` can be built: those that are
+  // still unused and add less than `amount`. The list has one element per delta, largest first.
+  // Returns how many deltas were examined, so that the caller can charge this work to the budget.
   uint64_t list_suffixes(uint64_t amount) {
     suffixes_.clear();
     const size_t end = class_of(amount);
@@ -465,12 +460,12 @@ class AnyFiller {
     return end;
   }
 
-  // Prepares the search for increments that add up to `amount`. Fills candidates_ with the sizes of
-  // the available increments below `amount`, largest first. For example, if `amount` is 10 and
-  // increments by 3, 7 and 12 are available, the candidates are 7 and 3. To save time, only the
-  // sizes of the most recently invoked increments are considered. `pass.recent_max` says how many.
+  // Fills candidates_ with the deltas from which a sum of `amount` can be built, largest first. For
+  // example, if `amount` is 10 and increments by 3, 7 and 12 are still unused, the candidates are 7
+  // and 3. To save time, the function looks only at the last `pass.recent_max` increments that were
+  // invoked.
   //
-  // Returns an upper limit for the number of increments in such a sum, or 0 if there are no
+  // Returns an upper limit for the number of increments in the sum, or 0 if there are no
   // candidates.
   uint64_t list_candidates(const Pass& pass, uint64_t amount) {
     candidates_.clear();
@@ -492,9 +487,9 @@ class AnyFiller {
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
-    // Return an upper limit for the number of increments in a sum that equals `amount`. The
-    // candidates provide left_count increments. Add 1, because the search may complete a sum with
-    // one increment that is not among the candidates.
+    // The longest possible sum uses all `left_count` increments that have one of the deltas in
+    // candidates_, plus one more. The reason for the extra one is that extend() allows any delta
+    // for the last increment of a sum, even a delta that is not in candidates_.
     return kept == 0 ? 0 : left_count + 1;
   }
 
@@ -527,8 +522,9 @@ class AnyFiller {
       const uint32_t c = candidates_[i];
       const Class& cls = classes_[c];
       if (cls.delta >= amount || cls.left() <= taken_of(c)) continue;
-      // We must reach `amount` with `size` more increments. Stop if this delta is too small for
-      // that, that is, if delta * size < amount. The remaining candidates have even smaller deltas.
+      // `size` is the number of increments that must still add up to `amount`. Stop if this delta
+      // is too small for that. The remaining candidates are even smaller. The condition means delta
+      // * size < amount, but cannot overflow.
       if (cls.delta <= (amount - 1) / size) break;
       choice_.push_back({c, 1});
       const bool within = extend(pass, size - 1, amount - cls.delta, i);
@@ -542,20 +538,19 @@ class AnyFiller {
     return true;
   }
 
-  // Returns how many increments by classes_[c].delta are in choice_, the combination of increments
-  // that extend() is building.
+  // Counts the increments in choice_ that have the same delta as classes_[c]. choice_ is the
+  // combination of increments that extend() is building.
   uint32_t taken_of(size_t c) const {
     return static_cast<uint32_t>(std::count_if(choice_.begin(), choice_.end(),
                                                [&](const Part& part) { return part.cls == c; }));
   }
 
-  // Tests whether some unanswered increments add up to stages_[stage], a rise of the counter that
-  // no successful operation has caused. Returns true if they do, or if the test would take too
-  // long.
+  // Tests whether some of the unanswered increments add up to one jump in the counter's value,
+  // stages_[stage]. Returns true if they do, or if the test would take too long.
   //
-  // The test is optimistic: it may use every increment that was invoked early enough, even those
-  // that other rises need. So if the function returns false, the clients' answers are certainly
-  // wrong.
+  // The test is optimistic: it may use every increment that was invoked early enough, even if the
+  // increment is also needed elsewhere. So false means that nothing can have caused the jump, and
+  // the history is not linearizable.
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
     std::vector<uint64_t> counts(classes_.size(), 0);
@@ -563,10 +558,10 @@ class AnyFiller {
       if (op.invoke > stages_[stage].limit) break;
       if (op.delta <= amount) ++counts[class_of(op.delta)];
     }
-    // To have fewer numbers to combine, merge equal increments into groups of 1, 2, 4 and so on.
-    // For example, 10 equal increments become four groups, of the sizes 1, 2, 4 and 3 (the
-    // remainder). The possible sums stay the same, because any number from 0 to 10 can be made from
-    // these four sizes.
+    // The code below computes all sums that subsets of the increments can have. To make this
+    // faster, merge equal increments into groups of 1, 2, 4 and so on. For example, 10 equal
+    // increments become groups of 1, 2, 4 and 3 (the remainder). The possible sums stay the same,
+    // because any number from 0 to 10 can be made from these four groups.
     std::vector<uint64_t> summands;
     uint64_t divisor = 0;
     for (size_t c = 0; c < classes_.size(); ++c) {
@@ -618,47 +613,42 @@ class AnyFiller {
   const std::vector<PoolOp>& pool_;
   Budget& budget_;
   std::vector<Class> classes_;  // sorted by delta
-  // How many increments were invoked early enough to have caused the jump in the counter's value
-  // that the search is now examining. They are the first elements of pool_, which is sorted by
-  // invocation time.
+  // How many elements at the start of pool_ the search may use at the moment. pool_ is sorted by
+  // invocation time. The remaining increments were invoked too late to have caused the current jump
+  // in the counter's value.
   size_t released_ = 0;
-  // The stack of the backtracking search. The search goes through the gaps between the counter
-  // values that clients have seen, and fills each gap with unanswered increments. There is one
-  // frame for each gap reached so far. The last frame belongs to the gap that is being filled now.
+  // The stack of the backtracking search. The search goes through the jumps in the counter's value,
+  // such as from 5 to 8, and chooses increments that add up to each jump. The stack has one frame
+  // for each jump reached so far, with the current jump on top.
   std::vector<Frame> frames_;
-  // The situations in which the search has already failed, so that it need not explore them again.
+  // The dead ends from which the search had to backtrack, so that it need not explore them again.
   // Each entry consists of:
-  // - the rise of the counter from which the search found no solution, as an index into stages_,
-  // - how many increments of each size it had used before that rise, from the smallest size to the
-  //   largest.
+  // - how far the search had got, as an index into stages_,
+  // - which increments it had used to get there, as returned by used_counts().
   std::set<std::pair<size_t, std::vector<uint32_t>>> dead_ends_;
-  // A fast way to test whether the search has already failed in the same situation. Each entry
-  // corresponds to one in dead_ends_, but holds a hash instead of the list of counts. Hashes are
-  // much faster to compare than lists, so the search looks here first, and looks into dead_ends_
-  // only after a match.
+  // The same entries as in dead_ends_, but with each vector replaced by a hash (see used_hash_).
+  // Hashes are much faster to compare than vectors. So the search looks here first, and looks into
+  // dead_ends_ only after a match.
   std::set<std::pair<size_t, uint64_t>> dead_end_hashes_;
   // The memory that dead_ends_ and dead_end_hashes_ take, in bytes.
   uint64_t dead_end_bytes_ = 0;
-  // A hash of the unanswered increments that the search currently assumes to have taken effect: the
-  // sum of their hash_of() values. The hash lets the search check quickly whether assuming the same
-  // increments has already led to a dead end.
+  // A hash of the increments that the search has used so far: the sum of their hash_of() values. It
+  // lets the search check quickly whether it is in a known dead end.
   uint64_t used_hash_ = 0;
-  // The sizes of increments that the search may combine to explain the current rise of the counter.
-  // For a rise from 20 to 32, these could be 10, 5 and 1. Each size is stored as its position in
-  // classes_.
+  // The deltas from which the search may build the sum that it currently needs. For a sum of 12,
+  // these could be 10, 5 and 1. Each element is the index of the Class with that delta in classes_.
   //
-  // Only the search's first, quick attempts use this list. Its final, exhaustive attempt uses
-  // suffixes_ instead.
+  // Only the early, quick passes of the search use this list. The last pass uses suffixes_ instead.
   std::vector<uint32_t> candidates_;
-  // The increments that could explain why the counter rose between two answers, grouped by delta,
-  // largest first. Only the final, exhaustive search uses this list. The quicker attempts before it
-  // use candidates_.
+  // The unused increments from which the search may build the sum that it currently needs. There is
+  // one element per delta, largest first. Only the last, exhaustive pass of the search uses this
+  // list.
   std::vector<Suffix> suffixes_;
   // The combination of increments that extend() is building.
   Choice choice_;
-  // Says which rise of the counter the error message names if the search fails, as an index into
-  // stages_. Whenever no combination of increments adds up to a rise, the search notes that rise
-  // here, unless it has already noted a later one. Each new attempt of the search resets this to 0.
+  // The highest index into stages_ at which the search found no fitting combination of increments.
+  // If the search fails, the error message points to this place. Each pass of the search resets the
+  // value to 0.
   size_t worst_stage_ = 0;
   // True if the search has skipped some combinations of increments in its current attempt, to save
   // time. If this attempt finds no solution, there may still be one.

@@ -305,12 +305,12 @@ uint64_t line_of(std::string_view text, size_t position) {
   return cutter.line_number();
 }
 
-// A quick test that the file lists each client's operations one after the other. Each operation
-// must have a higher sequence number than the client's previous one, and must begin after that one
-// has returned.
+// Quickly checks that each client finished one operation before it began the next, and that its
+// sequence numbers increase. Each operation is compared only with the same client's previous
+// operation in the file.
 //
-// If the test passes, no client has reused a number or had two operations open at once. If it
-// fails, the lines may just be unsorted, so the slower find_conflict() decides.
+// A failed check does not prove an error, because the lines of the file may just be unsorted. The
+// slower find_conflict() then decides.
 class LaneWatch {
  public:
   void add(const Operation& operation) {
@@ -345,8 +345,8 @@ struct Conflict {
   size_t second = 0;
   std::string reason;  // empty if there is no conflict
 
-  // Returns the position of the later of the two conflicting operations in the file. If a file has
-  // several conflicts, the one for which this position is lowest is reported.
+  // Returns the position at which this conflict is detected when the file is read from the top. If
+  // a file has several conflicts, only the earliest one is reported.
   size_t last() const { return std::max(first, second); }
 };
 
@@ -431,8 +431,7 @@ Conflict find_overlap(const History& history) {
 }
 
 // Finds two operations of one client that have the same sequence number, or that overlap in time.
-// If there are several such pairs, returns the one that somebody who reads the file from the top
-// would see first (see Conflict::last()).
+// If there are several such pairs, returns the pair whose second line comes earliest in the file.
 Conflict find_conflict(const History& history) {
   const Conflict duplicate = find_duplicate(history);
   const Conflict overlap = find_overlap(history);
@@ -469,9 +468,11 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
     }
     watch.add(out.back());
   }
-  // Look for conflicts: two operations of one client that overlap in time or have the same sequence
-  // number. Do this even if reading has stopped at an invalid line. The user should see the first
-  // error in the file, and a conflict among the lines already read comes before the invalid line.
+  // Return now if the quick check has ruled out conflicts. A conflict is two operations of one
+  // client that overlap in time or have the same sequence number.
+  //
+  // Otherwise look for a conflict, even if an invalid line has stopped the loop. Any conflict is
+  // earlier in the file than that line, and the user should see the earliest error.
   if (watch.in_order()) return error.empty();
   const Conflict conflict = find_conflict(out);
   if (conflict.reason.empty()) return error.empty();

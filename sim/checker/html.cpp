@@ -89,10 +89,10 @@ class Picture {
     return std::binary_search(result_.culprits.begin(), result_.culprits.end(), index);
   }
 
-  // The page shows each operation as a bar on a time axis, and a line connects the bars in the
-  // order in which the operations took effect. This function chooses where the line touches each
-  // bar. The line must never run backwards in time, which leaves a range of possible points on each
-  // bar. The function takes the middle of that range.
+  // Chooses the x-coordinates for a line that connects the operations in the order in which they
+  // took effect. The page shows each operation as a bar on a time axis. The line must touch each
+  // bar without ever running backwards in time. For each bar, the function computes the earliest
+  // and the latest point that the line can touch, and takes the middle.
   void place_path() {
     int64_t earliest = 0;
     int64_t value = options_.initial;
@@ -268,11 +268,12 @@ class Picture {
         escaped(label_of(op)));
   }
 
-  // Draws the line that connects the operations in the order in which they took effect. Returns SVG
-  // code for the dots on this line, one for each operation.
+  // Draws the line that connects the operations in the order in which they took effect. The line
+  // has a dot for each operation, but this function does not draw the dots. It returns their SVG
+  // code, so that the caller can draw them later.
   //
-  // The caller must draw the operations' bars next, and the dots last. This way, the line does not
-  // cross out the labels on the bars, and the bars do not hide the dots.
+  // The caller must first draw the operations' bars, and then the dots. SVG paints later shapes on
+  // top, so the line does not cross out the bars' labels, and the bars do not hide the dots.
   std::string append_path() {
     if (steps_.empty()) return {};
     out_ += "<path class=\"path\" d=\"";
@@ -296,8 +297,8 @@ class Picture {
     return {low, high};
   }
 
-  // Returns the y-coordinate of a value in the chart of the counter's value, which is above the
-  // rows of the clients. `low` and `high` are the smallest and the largest value in the chart.
+  // Returns the y-coordinate of `value` in the chart that plots the counter over time. `low` and
+  // `high` are the smallest and the largest value in the chart.
   int64_t value_y(int64_t value, int64_t low, int64_t high) const {
     uint64_t above = static_cast<uint64_t>(value) - static_cast<uint64_t>(low);
     uint64_t range = static_cast<uint64_t>(high) - static_cast<uint64_t>(low);

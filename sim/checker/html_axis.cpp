@@ -41,8 +41,9 @@ int64_t Axis::invoke_of(const Operation& op) const {
   return op.invoke_ns < min + clock_error_ ? min : op.invoke_ns - clock_error_;
 }
 
-// Returns the latest time at which the operation can have returned, given the maximum clock error.
-// If the operation never returned, returns the time of its invocation.
+// Returns the operation's return time plus clock_error_, because the recorded time may be too early
+// by this much. If the operation never returned, the result is invoke_of(op), so that the time axis
+// gets no extra point for the missing return.
 int64_t Axis::return_of(const Operation& op) const {
   const int64_t max = std::numeric_limits<int64_t>::max();
   if (!op.return_ns) return invoke_of(op);
@@ -55,8 +56,8 @@ size_t Axis::place_of(int64_t time) const {
   return static_cast<size_t>(found - places_.begin());
 }
 
-// Returns the median length of the gaps on the time axis, in nanoseconds. A gap lasts from one
-// start or end of an operation to the next. Gaps that are much longer than the median are drawn
+// Returns the median gap between neighbouring points on the time axis, in nanoseconds. The axis has
+// a point wherever an operation starts or ends. Gaps that are much longer than the median are drawn
 // shorter, so that they do not fill the picture.
 uint64_t Axis::median_distance() const {
   std::vector<uint64_t> gaps;
@@ -68,8 +69,9 @@ uint64_t Axis::median_distance() const {
 }
 
 void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
-  // ending[i] lists the operations that return at the i-th point of the time axis. Each operation
-  // is drawn as a bar that ends at this point, and the bar must be wide enough for its label.
+  // ending[i] lists the operations that return at the time places_[i].time. Each operation is drawn
+  // as a bar with a label inside. The code below uses these lists to move places_[i] far enough to
+  // the right for the labels to fit.
   std::vector<std::vector<size_t>> ending(places_.size());
   // The space to reserve at the right edge for the labels of operations that never returned.
   int64_t tail = 0;
@@ -92,12 +94,11 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
     for (const size_t index : ending[i]) {
       const int64_t needed = begin_of(history[index]) + label_width(history[index]);
       places_[i].end = std::max(places_[i].end, needed);
-      // This operation's bar extends to the x-coordinate `needed`, to make room for its label. Bars
-      // that begin at the moment when this one ends must not overlap it, so make them begin at
-      // `needed` or further right.
+      // This operation's bar now reaches to `needed`, to make room for its label. Bars that begin
+      // at places_[i] must not overlap it, so move their left edge to `needed` as well.
       //
-      // Skip this if the operation took no time. Its own bar also begins at that moment, so it
-      // would move too, and lose the room for its label.
+      // Skip this if the operation took no time, because its bar then begins at places_[i] too.
+      // Moving its left edge would take away the room for its label.
       if (invoke_of(history[index]) != places_[i].time) {
         places_[i].begin = std::max(places_[i].begin, needed);
       }

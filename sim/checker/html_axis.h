@@ -21,9 +21,9 @@ class Axis {
     // Each operation is drawn as a bar. If an operation is invoked at `time`, its bar begins at
     // this x-coordinate, in pixels.
     int64_t begin;
-    // The x-coordinate, in pixels, at which an operation's bar ends if the operation returns at
-    // `time`. Usually, `end` equals `begin`. But if an operation both starts and returns at `time`,
-    // `end` lies further right, so that the bar has room for its label.
+    // If an operation returns at `time`, its bar ends at this x-coordinate, in pixels. This is
+    // usually the same as `begin` above. The exception is an operation with a duration of zero: its
+    // bar would have no width, so `end` is moved to the right to make room for the bar's label.
     int64_t end;
   };
 

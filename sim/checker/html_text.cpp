@@ -34,8 +34,9 @@ const char* class_of(const Operation& op) {
 
 int64_t label_width(const Operation& op) {
   const auto length = static_cast<int64_t>(label_of(op).size());
-  // `length` counts bytes, not characters. The label of a successful operation contains an arrow,
-  // which is one character but three bytes in UTF-8. So subtract 2.
+  // The width depends on the number of characters, but `length` counts bytes. A successful
+  // operation has a label such as "+1 → 5", and the arrow takes three bytes in UTF-8. So subtract
+  // the 2 extra bytes.
   const int64_t columns = op.status == Operation::Status::kOk ? length - 2 : length;
   return columns * 73 / 10 + 14;
 }

@@ -22,8 +22,8 @@ class NameTable {
  public:
   NameTable() : slots_(64, kEmpty) {}
 
-  // Returns the number of the counter that the operation history[index] uses. If the name of the
-  // counter is new, the counter gets the next free number.
+  // Returns the ID (0, 1, 2, ...) of the counter that the operation history[index] uses. A counter
+  // that appears for the first time gets the next free ID.
   uint32_t number_of(const History& history, uint32_t index) {
     const std::string& name = history[index].counter;
     if (!firsts_.empty() && history[firsts_[last_]].counter == name) return last_;
@@ -56,8 +56,8 @@ class NameTable {
     }
   }
 
-  // The slots of the hash table. Each slot holds the number of a counter, or kEmpty. The number of
-  // slots is a power of two, and at most half of the slots are in use.
+  // The slots of the hash table. Each slot holds a counter's ID, or kEmpty. The size of the table
+  // is a power of two, and at most half of the slots are in use.
   std::vector<uint32_t> slots_;
   // For each counter, the position of its first operation in the history. The counter's name is
   // read from that operation when needed, so this class does not have to store a copy.

@@ -40,8 +40,8 @@ struct Grouping {
 Grouping group_by_counter(const History& history);
 
 // Fills `ops` with the operations on the given counter, and returns kOk. If an operation has an
-// answer that can never be correct, such as a result outside its own bounds, the function returns
-// kViolation instead, and `why` names the operation.
+// answer that can never be correct, returns kViolation instead, and `why` names the operation. For
+// example, "add 1, but do not exceed 10" can never return 11.
 Answer load_counter(const History& history, const CheckOptions& options, const Grouping& grouping,
                     size_t counter, CounterOps& ops, Explanation& why);
 

@@ -38,10 +38,10 @@ struct Completed {
 
 // An increment that the server rejected, because the new value would have been out of bounds.
 //
-// A rejection tells us which values the counter did not have. For example, "add 2 if the result is
-// between 5 and 10" succeeds if the counter is between 3 and 8. So a rejection rules out the values
-// from 3 (forbidden_low) to 8 (forbidden_high), both inclusive. An increment that could never
-// succeed rules out nothing, and has forbidden_low > forbidden_high.
+// The increment would have succeeded at any counter value from `forbidden_low` to `forbidden_high`,
+// both inclusive. So the counter must have been outside this range. For example, "add 1, but do not
+// exceed 10" has forbidden_high == 9. If the increment would have been rejected at every value, the
+// range is empty: forbidden_low > forbidden_high.
 struct Rejected {
   int64_t forbidden_low;
   int64_t forbidden_high;
@@ -54,8 +54,8 @@ struct Rejected {
 };
 
 // An increment whose outcome the client never learned. It took effect at some time after `invoke`,
-// or never. `lower` and `upper` are the bounds that the client requested: the increment cannot have
-// taken effect if its result would have been outside them.
+// or never. The client asked: "add `delta`, but only if the counter's new value is between `lower`
+// and `upper`".
 struct Ambiguous {
   int64_t delta;
   int64_t lower;
@@ -74,8 +74,9 @@ struct CounterOps {
   std::vector<Rejected> rejected;
   std::vector<Ambiguous> ambiguous;
   // `has_positive` is true if the counter may have risen, and `has_negative` is true if it may have
-  // fallen. If only one of them is true, the counter can usually be judged much faster, without a
-  // search. Rejected increments do not set these flags, because they did not change the counter.
+  // fallen. A counter that moves in only one direction is usually much faster to check, because its
+  // values reveal the order of the operations. Rejected increments do not set these flags, because
+  // they did not change the counter.
   bool has_positive = false;
   bool has_negative = false;
 
@@ -94,8 +95,9 @@ enum class Answer : uint8_t {
 struct Explanation {
   std::string text;              // one or more sentences
   std::vector<size_t> culprits;  // positions in the history of the operations that `text` names
-  // True if the operations that the explanation blames (`culprits`) contradict each other, whatever
-  // the other operations did. CheckResult::culprits_contradict has the exact definition.
+  // True if the operations in `culprits` contradict each other, whatever the other operations did.
+  // For example, two increments by 1 both returned 5, although the counter never falls.
+  // CheckResult::culprits_contradict has the exact definition.
   bool contradictory = false;
 
   void blame(uint32_t index) { culprits.push_back(index); }

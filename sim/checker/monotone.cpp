@@ -62,8 +62,8 @@
 namespace tally::sim::checker {
 
 // Fills pool_ with the increments whose outcome is unknown, sorted by invocation time. Leaves out
-// those that cannot have succeeded, such as "add 5, but do not exceed 12" on a counter that starts
-// at 10 and only grows.
+// those that would always take the counter past the limit set by their client. An example is "add
+// 1, but do not exceed 10" on a counter that starts at 20 and only grows.
 void MonotoneSolver::load_pool() {
   pool_.reserve(ops_.ambiguous.size());
   for (const Ambiguous& op : ops_.ambiguous) {
@@ -71,8 +71,9 @@ void MonotoneSolver::load_pool() {
                                         : static_cast<uint64_t>(op.delta);
     const uint64_t upper = height(upside_down_ ? op.lower : op.upper);
     const uint64_t lower = height(upside_down_ ? op.upper : op.lower);
-    // Skip an increment that cannot have succeeded because of its upper bound. It would exceed this
-    // bound even at the counter's initial value, and this counter only grows.
+    // The client does not allow this increment to take the counter above `upper`. If even the
+    // initial value plus `delta` is above `upper`, skip the increment: the counter only grows, so
+    // the increment can never have succeeded.
     if (upper < initial_ || delta > upper - initial_) continue;
     pool_upper_min_ = std::min(pool_upper_min_, upper);
     pool_upper_max_ = std::max(pool_upper_max_, upper);
@@ -96,9 +97,9 @@ void MonotoneSolver::load_pool() {
 //   values.
 bool MonotoneSolver::sweep() {
   uint64_t at = initial_;
-  // Of the operations visited so far, `latest_item` was invoked last, at the time `invoke_max`. The
-  // loop visits the operations in the order in which they took effect. So it is a violation if an
-  // operation that is still to be visited returned before `invoke_max`.
+  // `invoke_max` is the latest invocation time that the loop has seen so far. `latest_item` is the
+  // operation that was invoked at that time. The loop uses them to detect an operation that should
+  // have taken effect after `latest_item`, but had already returned before `latest_item` began.
   int64_t invoke_max = kTimeMin;
   uint32_t latest_item = 0;
   for (uint32_t p = 0; p < item_count_; ++p) {
@@ -108,12 +109,12 @@ bool MonotoneSolver::sweep() {
       if (pool_.empty()) return explain_unproduced(p, at);
       gaps_.push_back({.item = p, .from = at, .to = pre(p)});
     }
-    // The loop visits the operations sorted by the counter's value, which is the order in which
-    // they must have taken effect. So it is a violation if `op` returned before a previously
-    // visited operation was even invoked.
+    // The counter only grows, and the loop visits the operations from low values to high values. So
+    // `op` must have taken effect after the operations already visited. That is impossible if `op`
+    // returned before one of them began.
     //
-    // Reads of the same value are an exception: they may have taken effect in any order. They cause
-    // no false alarm here, because the loop visits them in the order of their invocation.
+    // Two reads of the same value may have taken effect in either order. They never trigger this
+    // check, because the loop visits the one that began earlier first.
     if (op.ret < invoke_max) return explain_order(latest_item, p);
     if (op.invoke > invoke_max) {
       invoke_max = op.invoke;
@@ -138,16 +139,16 @@ bool MonotoneSolver::sweep() {
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
   const bool at_end = gap.item == item_count_;
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
-    // Skip this refused increment, because it adds no new requirement. Its refusal proves that the
-    // counter had reached `gap.to` by the time of the answer. The caller already requires the
-    // counter to reach `gap.to` by the time `limit`, which is no later than that answer.
+    // This increment was refused because the counter was too high. That proves that the counter had
+    // reached at least `gap.to` by the time of the refusal. But the caller has already used this
+    // fact to compute `limit`, so skip the increment.
     --*next_late;
   }
   while (*next_late > 0 && refusals_[late_[*next_late - 1]].high >= gap.from) {
     const Refusal& refusal = refusals_[late_[--*next_late]];
-    // This increment was refused because the counter was too high. That gives a requirement such as
-    // "the counter was at least 5 by time 20". Do not add this requirement if stages_ already has a
-    // stricter one, such as "at least 7 by time 10". The counter only grows, so the stricter
+    // A refusal gives a requirement. For example, if "add 1, but not above 5" was refused at time
+    // 20, the counter must be "at least 5 by time 20". Skip this requirement if a stricter one has
+    // already been added, such as "at least 7 by time 10". The counter only grows, so the stricter
     // requirement implies the weaker one.
     if (refusal.ret >= limit && !stages_.empty()) continue;
     limit = refusal.ret;
@@ -159,19 +160,19 @@ void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) 
   }
 }
 
-// Fills stages_ with the rises of the counter that no successful operation explains. For example,
-// one operation leaves the value 5, and the next one finds 8. A refused increment can also reveal a
-// rise, by showing that the counter had become too high for it.
+// Finds the rises of the counter that must have come from unanswered increments, and stores them in
+// stages_. For example, one operation leaves the value 5, and the next one reads 8. Or, instead of
+// the read, "add 1, but not above 8" is refused, which also shows that the counter has reached 8.
 //
-// Each rise gets a deadline: it must be complete before any operation that comes after it returns.
-// To compute these deadlines, the function works from the last rise to the first.
+// Each rise gets a deadline. If the read of 8 returned at time 100, then the rise to 8 and all
+// earlier rises were complete by time 100. So the function works from the last rise to the first.
 Answer MonotoneSolver::plan_stages() {
   size_t next_late = late_.size();
   const uint64_t top = height_after(item_count_);
-  // A refused increment can prove that the counter kept rising after the last successful operation.
-  // Suppose that this operation returned 5, and that "add 1, but do not exceed 8" was refused. The
-  // refusal shows that the counter had reached at least 8. Only unanswered increments can explain
-  // the rise from 5 to 8.
+  // Check whether the counter rose further after the last successful operation. For example, the
+  // last successful operation returned 5, but "add 1, but do not exceed 8" was refused. So the
+  // counter must have reached 8. Only increments with an unknown outcome can have raised it from 5
+  // to 8.
   if (!late_.empty() && refusals_[late_.back()].high >= top) {
     const uint64_t goal = refusals_[late_.back()].high + 1;
     uint64_t ceiling = goal;
@@ -203,13 +204,14 @@ Answer MonotoneSolver::plan_stages() {
   return check_bounds();
 }
 
-// Checks that the bounds of the unanswered increments are simple enough for this algorithm. A bound
-// is a limit for the counter's new value, as in "add 1, but not above 10". Returns kOk if both of
-// these are true:
-// - No lower bound could have caused a rejection.
-// - No upper bound could have caused a rejection, or all upper bounds are equal.
+// Checks whether this algorithm can handle the bounds of the unanswered increments. A bound is a
+// limit for the counter's new value, as in "add 1, but not above 10". The algorithm treats these
+// increments as if they all had the same bounds, so it needs both of the following:
+// - The counter is always high enough for every lower bound.
+// - The upper bounds are all equal, or are too high to matter.
 //
-// Otherwise returns kNotApplicable, and the slower search in search.h must judge the counter.
+// Returns kOk if so. Otherwise returns kNotApplicable, and the slower search in search.h takes
+// over.
 Answer MonotoneSolver::check_bounds() const {
   if (stages_.empty() || pool_.empty()) return Answer::kOk;
   if (!pool_lower_harmless_) return Answer::kNotApplicable;
@@ -217,14 +219,15 @@ Answer MonotoneSolver::check_bounds() const {
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 
-// For each rise of the counter in stages_, chooses unanswered increments that add up to it. A rise
-// from 5 to 8, for example, could come from +1 and +2. Stores the chosen increments in filling_. If
-// no choice works, or if the search reaches its limit on work or memory, writes the reason to why_.
+// Decides which of the increments with an unknown outcome took effect, and stores them in filling_.
+// They must add up to each jump in the counter's value that stages_ lists. A jump from 5 to 8, for
+// example, could come from +1 and +2. If no choice works, or if the function reaches its limit on
+// work or memory, it writes an error message to why_.
 Answer MonotoneSolver::fill() {
   if (stages_.empty()) return Answer::kOk;
-  // Look for a simple violation first: the counter has jumped to a value above the upper bounds of
-  // all unanswered increments. For example, increments that say "add 1, but not above 10" cannot
-  // explain a jump from 5 to 12.
+  // Look for a simple violation first. Suppose that the counter jumped from 5 to 12, but that every
+  // unanswered increment has the condition "do not exceed 10". Then none of them can have taken the
+  // counter to 12.
   for (const Stage& stage : stages_) {
     if (!pool_.empty() && stage.is_exact() && stage.low > pool_upper_max_) {
       explain_bounds(stage);
@@ -238,11 +241,10 @@ Answer MonotoneSolver::fill() {
   return answer;
 }
 
-// Explains the rises of the counter that no successful operation has caused. For each rise in
-// `stages`, chooses increments with an unknown outcome that add up to it. There are two algorithms
-// for this:
+// Chooses increments with an unknown outcome that add up to each element of `stages`. A stage is a
+// rise of the counter that no successful operation has caused. There are two algorithms:
 // - fill_chain() is fast, but needs deltas that divide one another, such as 1, 10 and 100.
-// - fill_any() accepts any deltas, but needs the exact size of each rise.
+// - fill_any() accepts any deltas, but only exact rises: "from 5 to 8", not "from 5 to at least 8".
 //
 // Returns kNotApplicable if neither can be used. The general search in search.h must then check the
 // counter's history.

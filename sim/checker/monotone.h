@@ -1,5 +1,5 @@
-// The linearizability check for a counter that only grows or only falls. The increments must be all
-// positive or all negative, apart from those that were rejected or are known to have failed.
+// The linearizability check for a counter that moves in only one direction. The increments must be
+// all positive or all negative. Increments that are known to have had no effect may have any sign.
 #pragma once
 
 #include "sim/checker/budget.h"

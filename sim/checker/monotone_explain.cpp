@@ -1,8 +1,9 @@
 // Explains in words what is wrong with the history of a counter that only grows or only falls.
 // There are two kinds of explanation:
 // - Two operations contradict each other.
-// - The value has jumped, for example from 5 to 8, but no unanswered increments add up to the
-//   difference. The explanation lists the unanswered increments that were available.
+// - The value has jumped, say from 5 to 8, without a successful increment. Only increments whose
+//   clients got no answer could have added the missing 3, but no combination of them adds up to 3.
+//   The explanation lists these increments.
 #include <fmt/format.h>
 
 #include "sim/checker/monotone_solver.h"
@@ -77,10 +78,10 @@ bool MonotoneSolver::explain_never_reached(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(item(p).index);
-  // The refused increment returned before operation `p` began, yet the counter could become too
-  // high for it only after `p`. This is a contradiction, unless the increment was refused because
-  // the counter was too low. That is impossible if the counter started at refusal.low or above.
-  // With a lower start, these two operations alone prove nothing.
+  // The increment was refused before the operation item(p) began. The counter only grows, and was
+  // not yet too high for the increment at that time. So the refusal can be correct only if the
+  // counter was too low, that is, below refusal.low. If the counter started at refusal.low or
+  // above, it was never too low, and the two operations contradict each other.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
@@ -89,11 +90,12 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   return false;
 }
 
-// Explains a violation in which an increment was wrongly refused because of its lower bound. For
-// example, "add 1 if the result is at least 5" was refused after a read had returned 7.
+// Explains a violation in which an increment was wrongly refused because the counter was supposedly
+// too low. For example, "add 1 if the result is at least 5" was refused, although a read had
+// already returned 100.
 //
-// `below` is the number of successful operations after which the counter was still too low for this
-// increment. So item(below) is the first operation after which it was high enough.
+// `below` is the position of the first successful operation that left the counter high enough for
+// this increment, or item_count_ if there is none.
 void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
   why_.blame(refusal.index);
   std::string proof;
@@ -119,9 +121,9 @@ void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below)
       proof.empty() ? "it must have been" : proof);
 }
 
-// Returns the evidence that the counter reached the value stage.low, as text for an error message.
-// For example, suppose that this value is 10, and that an increment was refused which is allowed at
-// values up to 9. The text is then "client 3 seq 7 (...) was refused, so the value had passed 9 by
+// Returns the part of an error message that says how we know that the counter rose as far as
+// `stage` requires. For example, if "add 1, but do not exceed 10" was refused, the counter must
+// have reached 10. The text is then "client 3 seq 7 (...) was refused, so the value had passed 9 by
 // then".
 std::string MonotoneSolver::explain_goal(const Stage& stage) {
   if (stage.is_exact() && stage.item < item_count_) {
@@ -137,18 +139,19 @@ std::string MonotoneSolver::explain_goal(const Stage& stage) {
   return fmt::format("the value {} must be reached", value_at(stage.low));
 }
 
-// Describes how the counter got the value stage.from, for use in an error message. Returns the text
-// of the last successful operation before `stage`, which may be a read. Returns "its starting
-// value" if there is no such operation.
+// Returns the part of an error message that says how we know the counter's value before a jump.
+// `stage` describes the jump. The text names the last successful operation before the jump, or is
+// "its starting value" if there is no such operation.
 std::string MonotoneSolver::explain_from(const Stage& stage) {
   if (stage.item == 0) return "its starting value";
   why_.blame(item(stage.item - 1).index);
   return words(item(stage.item - 1).index);
 }
 
-// Returns the part of an error message that says by when the counter must have reached the value in
-// `stage`. An example is " before client 3 seq 7 (...) returned", with the leading space. Returns
-// an empty string if there is no such deadline.
+// Returns the part of an error message that gives the deadline for `stage`, a jump in the counter's
+// value. For example, if a read saw the new value, the jump happened before the read returned. The
+// text is then " before <the read> returned", with a leading space. Returns an empty string if the
+// jump has no deadline.
 std::string MonotoneSolver::explain_limit(const Stage& stage) {
   if (stage.limit == kTimeMax) return {};
   for (uint32_t p = stage.item; p < item_count_; ++p) {
@@ -164,13 +167,13 @@ std::string MonotoneSolver::explain_limit(const Stage& stage) {
   return fmt::format(" by time {}", stage.limit);
 }
 
-// Returns the first element of stages_ that the message about a violation must mention. Each stage
-// is a rise of the counter, and the violation is that no choice of increments explains all rises.
+// Returns the index of the first stage that the error message must mention. A stage is a rise of
+// the counter that unanswered increments must add up to.
 //
-// Often the last few rises are enough to show this, so the message can omit the earlier ones. The
-// function therefore tests the last 1, 2, 4, ... stages, ending at `last`. It returns 0 if none of
-// these quick tests shows a violation.
-// REQUIRES: stages 0 to `last` cannot all be explained.
+// The last few stages are often impossible even on their own, so the message can omit the earlier
+// ones. The function tries stage `last` alone, then the last 2 stages, then the last 4, and so on.
+// If none of these groups proves to be impossible, it returns 0, so that no stage is omitted.
+// REQUIRES: no choice of increments works for all of the stages 0 to `last`.
 uint32_t MonotoneSolver::first_stage_to_fail(uint32_t last) const {
   CheckOptions options;
   options.budget = 20'000;
@@ -227,9 +230,9 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
       value_at(stages_[first].from), unanswered);
 }
 
-// Writes the error text for a counter that has risen higher than the increments' upper bounds
-// allow. For example, the counter rose to 12, and only increments with an unknown outcome could
-// have caused this. But each of them says "do not exceed 10".
+// Writes the error text for a counter that has reached a value that no increment was allowed to
+// produce. For example, the counter rose to 12, and only increments with an unknown outcome could
+// have caused this. But each of them has the condition "do not exceed 10".
 void MonotoneSolver::explain_bounds(const Stage& stage) {
   const std::string goal = explain_goal(stage);
   const std::string from = explain_from(stage);

@@ -1,8 +1,8 @@
 // The class that implements solve_monotone(). That function checks whether the clients got correct
-// answers from a counter that only grows or only falls. The comment at the top of monotone.cpp
-// explains the algorithm.
+// answers from a counter whose value moves in only one direction. The comment at the top of
+// monotone.cpp explains the algorithm.
 //
-// The member functions are spread over three files: refusals.cpp handles rejected increments,
+// The member functions are spread over three files: refusals.cpp handles refused increments,
 // monotone_explain.cpp describes violations in words, and monotone.cpp contains everything else.
 #pragma once
 
@@ -21,17 +21,16 @@ inline constexpr uint64_t kHeightMax = ~uint64_t{0};
 
 // An increment that the server refused, because the new value would have been out of bounds. It
 // would have succeeded at any counter value from `low` to `high`, so the counter must have been
-// outside this range. For example, for "add 1, if the result is from 11 to 20", `low` is 10 and
-// `high` is 19.
+// outside this range. For example, "add 1, but do not exceed 10" succeeds at values up to 9.
 //
-// `low` and `high` are stored as unsigned numbers (see MonotoneSolver::height()).
+// `low` and `high` are not plain counter values: MonotoneSolver::height() has mapped them to
+// unsigned numbers in such a way that a falling counter appears to grow.
 struct Refusal {
-  // Why the increment was refused. It can succeed only while the counter is between `low` and
-  // `high`, both inclusive.
+  // Says when the server refused the increment, relative to the time during which the growing
+  // counter was between `low` and `high`:
   // - kEarly: the counter was still below `low`.
   // - kLate: the counter was already above `high`.
-  // - kFree: the increment would be refused at any time, because the range is empty or the counter
-  //   started above it.
+  // - kFree: the checker is free to assume any time, because the counter was never in this range.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
   uint64_t low;
   uint64_t high;
@@ -50,8 +49,8 @@ struct Gap {
   uint64_t to;    // the value from which this operation starts, as a height
 };
 
-// Checks whether the operations on one counter are linearizable. The counter must only grow or only
-// fall. Call solve() only once on each instance.
+// Checks whether the operations on one counter are linearizable. The counter's value must move in
+// only one direction, either up or down. Call solve() only once on each instance.
 class MonotoneSolver {
  public:
   MonotoneSolver(const CounterOps& ops, Budget& budget, Explanation& why)
@@ -91,9 +90,8 @@ class MonotoneSolver {
   const Completed& item(uint32_t p) const { return ops_.completed[keys_[p].slot]; }
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(item(p).post); }
-  // Returns the counter's value after the first `count` successful operations have taken effect, or
-  // its initial value if `count` is 0. The result is a "height": the value converted to an unsigned
-  // number that only grows, even if the counter falls.
+  // Applies height() to the value that the counter has after the first `count` successful
+  // operations, and returns the result. If `count` is 0, the counter's initial value is used.
   uint64_t height_after(uint32_t count) const { return count == 0 ? initial_ : post(count - 1); }
   std::string words(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return upside_down_ ? "falls" : "grows"; }
@@ -131,35 +129,38 @@ class MonotoneSolver {
   Budget& budget_;
   Explanation& why_;
   const bool upside_down_;
-  // The initial value of the counter, converted to an unsigned number by height(). The conversion
-  // makes a falling counter look like a growing one, so that the same code can handle both.
+  // The initial value of the counter, converted to an unsigned number by height(). If the counter
+  // falls, height() reverses the order of the values, so that the solver always sees a growing
+  // counter.
   uint64_t initial_ = 0;
   uint32_t item_count_ = 0;
   std::vector<SortKey> keys_;  // one for each successful operation, sorted by value
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // Each increment in pool_ has an upper bound for the counter's value. These are the lowest and
-  // the highest of those bounds, converted by height(). If the bounds are not all equal, this fast
-  // solver may be unable to judge the history. The slower search in search.h then takes over.
+  // An increment can have an upper bound, as in "add 1, but do not exceed 10". These are the lowest
+  // and the highest upper bound among the unanswered increments, as unsigned numbers (see
+  // height()). The solver treats increments with equal deltas as interchangeable. So if the bounds
+  // differ, it may have to leave the history to the slower search in search.h.
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
-  // True if the solver can ignore the lower bounds of the increments in pool_. This is the case if
-  // each increment would meet its lower bound even at the counter's initial value. The counter only
-  // grows, so the increment would also meet that bound at any later time.
+  // An increment can have a lower bound, as in "add 1, but only if the result is at least 5". This
+  // flag is true if even the counter's initial value is high enough for every increment in pool_.
+  // The counter only grows, so the solver can then ignore the lower bounds.
   bool pool_lower_harmless_ = true;
   std::vector<Gap> gaps_;
   std::vector<Refusal> refusals_;
-  // The increments that the server refused because the counter had already grown too large for
-  // them. For example, an increment by 3 with the upper bound 10 is refused once the counter is
-  // above 7. The elements are positions in refusals_, sorted by this threshold (Refusal::high).
+  // Indexes into refusals_, one for each increment that was refused because the counter was already
+  // too high. They are sorted by Refusal::high, the highest counter value at which the increment
+  // would have succeeded.
   std::vector<uint32_t> late_;
   // deadlines_[p] is the time by which the first p successful operations must have taken effect.
-  // For example, the first 3 operations raise the counter to 5, and a read returns 7 at time 100.
-  // The counter only grows, so the read came after them, and deadlines_[3] is at most 100.
+  // For example, if the fourth operation returned at time 100, the three before it had taken effect
+  // by then, so deadlines_[3] is at most 100.
   //
-  // A refused increment sets a deadline in the same way, if it shows that the counter was already
-  // above 5. If no increment was refused, the vector is not needed and stays empty.
+  // A refused increment can also set a deadline. If "add 1, but not above 5" was refused at time
+  // 100, the operations that raised the counter to 5 had taken effect by then. The vector is needed
+  // only if an increment was refused, and otherwise stays empty.
   std::vector<int64_t> deadlines_;
   std::vector<Stage> stages_;
   Filling filling_;

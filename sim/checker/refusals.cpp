@@ -1,7 +1,7 @@
-// Works out when each refused increment can have been executed, for a counter that only grows or
-// only falls. A refusal says something about the counter's value. For example, if an increment by 1
-// with the upper bound 10 is refused, the value was already at least 10. So the refusal must come
-// after the operations that raised the counter to 10.
+// Works out where each refused increment belongs in the order of the operations, for a counter that
+// only grows or only falls. A refusal says something about the counter's value. For example, if
+// "add 1, but do not exceed 10" is refused, the value was already at least 10. So the refusal must
+// come after the operations that raised the counter to 10.
 //
 // The comment at the top of monotone.cpp explains the method.
 #include <fmt/format.h>
@@ -12,10 +12,10 @@
 
 namespace tally::sim::checker {
 
-// Finds the first successful operation that left the counter at `h` or above. Returns its position
-// among the successful operations, which are sorted by value. Returns item_count_ if there is no
-// such operation.
-// REQUIRES: `h` is a counter value that has been converted with height().
+// Returns the position of the first successful operation that left the counter at the value `h` or
+// above. Positions count the successful operations in the order in which they took effect. Returns
+// item_count_ if there is no such operation.
+// REQUIRES: `h` is in the solver's unsigned form of counter values (see height()).
 uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   uint32_t low = 0;
   uint32_t high = item_count_;
@@ -30,9 +30,10 @@ uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   return low;
 }
 
-// Fills refusals_, and guesses for each refused increment whether the counter was still too low or
-// already too high. If the counter started too low, the guess is that it was still too low.
-// settle_refusals() corrects wrong guesses later.
+// Fills refusals_ with the refused increments, and guesses why each one was refused. For example,
+// "add 1 if the result is from 5 to 10" is refused if the counter is too low or too high. The
+// counter only grows, so "too low" is possible only if the initial value is too low. The function
+// guesses "too low" whenever that is possible. settle_refusals() corrects wrong guesses later.
 //
 // If an increment would have succeeded at every value that the counter can reach, its refusal is a
 // violation. The function then writes an explanation and returns false.
@@ -46,8 +47,9 @@ bool MonotoneSolver::classify_refusals() {
                     .index = op.index,
                     .choice = Refusal::Choice::kEarly};
     if (op.forbids_nothing() || initial_ > refusal.high) {
-      // This increment would be refused at every value that the counter can ever have. So its
-      // refusal tells us nothing about the counter's value.
+      // This increment could never have succeeded. An example is "add 1, but do not exceed 10" on a
+      // counter that starts at 20 and only grows. So the refusal tells us nothing about the
+      // counter's value.
       refusal.choice = Refusal::Choice::kFree;
     } else if (initial_ >= refusal.low) {
       if (refusal.high == kHeightMax) return explain_never_reached(refusal);
@@ -58,12 +60,12 @@ bool MonotoneSolver::classify_refusals() {
   return true;
 }
 
-// Fills deadlines_ with the times by which the successful operations must have taken effect.
-// Returns false and explains the violation if an operation was invoked after its deadline.
+// Computes a deadline for each successful operation, and stores it in deadlines_. The deadline is
+// the time by which the operation must have taken effect. For example, a client learns at time 100
+// that "add 1, but not above 6" was refused. So the counter had already reached 6, and the
+// increment from 5 to 6 must have taken effect by time 100.
 //
-// A refused increment can set a deadline. For example, a client learns at time 100 that "add 1, but
-// not above 6" was refused. So the counter had already reached 6, and the increment from 5 to 6 has
-// the deadline 100.
+// Returns false and explains the violation if an operation was invoked after its deadline.
 //
 // Also fills late_ with the increments that were refused because the counter was too high.
 bool MonotoneSolver::compute_deadlines() {
@@ -82,10 +84,10 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_.size();
-  // Lowers `deadline` to the earliest time by which the counter is known to have been above `h`.
-  // The evidence comes from refused increments. For example, if "add 1, but do not exceed 10" was
-  // refused by time 100, the counter had reached 10 by then. So for any `h` below 10, the deadline
-  // is at most 100.
+  // Takes a counter value `h`, and looks for refused increments that prove that the counter had
+  // passed `h`. For example, a refusal of "add 1, but do not exceed 10" proves that the counter had
+  // passed 9. If one of these increments returned before `deadline`, lowers `deadline` to its
+  // return time.
   auto take_thresholds_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_[--next]];
@@ -98,30 +100,30 @@ bool MonotoneSolver::compute_deadlines() {
   take_thresholds_above(height_after(item_count_));
   deadlines_[item_count_] = deadline;
   for (uint32_t p = item_count_; p-- > 0;) {
-    // A refused increment can set a deadline for operation `p`. Suppose that `p` found the counter
-    // at 5, and that "add 1, but do not exceed 10" was refused at time 100. So the counter had
-    // reached 10 by then. A counter that only grows is at 5 before it is at 10, so `p` must have
-    // taken effect by time 100.
+    // Work out by when operation `p` must have taken effect. Suppose that `p` read the value 5, and
+    // that "add 1, but do not exceed 10" was refused at time 100. The refusal shows that the
+    // counter was already at 10 or more. The counter only grows, so `p` came before time 100.
     take_thresholds_above(pre(p));
     if (item(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
     deadline = std::min(deadline, item(p).ret);
-    // Compute the deadline for the operations before operation `p`. Suppose that they left the
-    // counter at 5, and an increment refused by time 100 proves that the counter had reached 7.
-    // Then they must have taken effect by time 100.
+    // Now work out by when the operations before `p` must have taken effect. They come before every
+    // refused increment that proves a higher counter value than the one they left.
     //
-    // This needs a second look at the refusals, because unanswered increments may have raised the
-    // counter further before `p`, say to 9. The first look, for `p` itself, then covered only
-    // refusals that prove a value above 9.
+    // The call above may have missed some of these refusals, because the counter can jump just
+    // before `p`. If it jumps from 5 to 9, that call covered only refusals that prove a value above
+    // 9. This call adds those that prove a value from 6 to 9.
     take_thresholds_above(height_after(p));
     deadlines_[p] = deadline;
   }
   return true;
 }
 
-// Decides why each refused increment was outside its bounds. A growing counter was either still too
-// low (kEarly) or already too high (kLate). Returns kViolation if both reasons contradict the
-// answers to the other operations. Returns kNotApplicable if the case is too hard for this fast
-// algorithm. The slower search in search.h must then decide.
+// Decides why each refused increment was refused. For example, "add 1 if the result is from 5 to
+// 10" fails if the counter is still too low (kEarly) or already too high (kLate).
+//
+// Returns kViolation if the other operations show that the counter was neither too low nor too
+// high. Returns kNotApplicable if the case is too hard for this fast algorithm. The slower search
+// in search.h must then decide.
 Answer MonotoneSolver::settle_refusals() {
   if (refusals_.empty()) return Answer::kOk;
   for (;;) {
@@ -166,9 +168,10 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // `reached` is the operation that made the counter too high for the refused increment. It can
-    // be missing only if fill() has a bug. There is no need to report such a bug here: if it leads
-    // to a wrong order of operations, verify_linearization() rejects that order later.
+    // refusals_[r] is an increment that was refused because the counter was too high. `reached` is
+    // the operation that raised the counter that high. This operation always exists, unless the
+    // solver has a bug. Such a bug cannot make a bad history pass, because verify_linearization()
+    // checks the finished order later.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);
@@ -178,9 +181,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
     if (p > 0 && item(p - 1).index == base[i]) points[i] = std::min(points[i], item(--p).ret);
     if (i + 1 < base.size()) points[i] = std::min(points[i], points[i + 1]);
   }
-  // Says where a refused increment goes in the final order of the operations: at the moment `time`.
-  // If other operations have the same moment, the increment comes after them if `behind` is true,
-  // and otherwise before them.
+  // `order` must contain every operation that got an answer, even an increment that the server
+  // refused. A Place says at which `time` to insert such an increment. If other operations have the
+  // same time, the increment comes after them if `behind` is true, and otherwise before them.
   struct Place {
     int64_t time;
     uint32_t index;

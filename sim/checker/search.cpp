@@ -44,9 +44,10 @@
 namespace tally::sim::checker {
 namespace {
 
-// How many states the beam search keeps after each step, if every increment in the history got an
-// answer. Such a history has few possible orders, so the two most promising states are usually
-// enough. If the search gets stuck, it tries again with more.
+// The search builds possible orders of the operations step by step, and keeps only the best few
+// after each step. This is how many it keeps if every increment in the history got an answer. Such
+// a history has few possible orders, so two are usually enough. If the search gets stuck, it tries
+// again with more.
 constexpr size_t kWidthMinCertain = 2;
 // The maximum number of states that the beam search keeps after each step. The beam search is the
 // quick way to look for a valid order of the operations: it follows only the most promising states.
@@ -82,8 +83,8 @@ class Search {
         space_(ops, budget) {}
 
   Answer run(Linearization& order) {
-    // If no client got an answer, no answer can be wrong. We may then assume that no operation took
-    // effect, so there is nothing to add to `order`.
+    // If no client got an answer, the history is trivially linearizable. An unanswered operation
+    // need not have taken effect, so the linearization (`order`) can leave out every operation.
     if (space_.ops().empty()) return Answer::kOk;
     const size_t order_begin = order.size();
     space_.make_start(final_);
@@ -125,8 +126,9 @@ class Search {
   };
 
   // Frees all trails. A trail lists the operations that led to a state of the search. The states in
-  // `layer` remain usable, and continue with empty trails.
-  // REQUIRES: the caller has already saved the operations that led to these states.
+  // `layer` remain usable, but their trails will list only the operations applied from now on.
+  // REQUIRES: the operations that led to these states have already been appended to the search's
+  // result, with write_trail().
   void forget_trails(Layer& layer) {
     space_.reset_trails();
     for (State& state : layer.states) state.trail = 0;
@@ -134,19 +136,20 @@ class Search {
 
   bool spend(uint64_t state_count = 1) { return budget_.spend(state_count); }
 
-  // Estimates the cost of trying combinations of increments with an unknown outcome in `state`. The
-  // caller counts this cost towards the search's limit on steps. The cost can be high, because
-  // every operation that could come next is tried with every kind of increment.
+  // Estimates how much work it takes to continue from `state` by combining several unanswered
+  // increments. The caller counts this work towards the search's limit on steps. The work can be
+  // large, because every operation that could come next is tried with every group of identical
+  // unanswered increments.
   uint64_t several_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
-  // Commits the search to its current state, so that it never backtracks beyond this point. Appends
-  // the operations that led here to `order`, and deletes the earlier states that were saved for
-  // backtracking.
-  // REQUIRES: layer_ holds exactly one state, and every valid order of the operations passes
-  // through that state.
+  // Makes the operations that the search has put in order so far a permanent part of the result.
+  // Appends them to `order`. The search will never undo them, so this function also deletes the
+  // earlier states that were saved for backtracking.
+  // REQUIRES: the search has exactly one current state (in layer_), and every valid order of the
+  // operations passes through that state.
   void make_final(size_t depth, Linearization& order) {
     space_.copy(layer_, final_);
     if (space_.is_full()) return;
@@ -157,9 +160,9 @@ class Search {
     while (!snapshots_.empty()) drop_last_snapshot();
   }
 
-  // Reports progress, and frees memory if necessary. For each state that the search reaches, it
-  // records which operations led there. When these records take much memory, the function deletes
-  // those that only abandoned states need.
+  // Reports progress, and frees memory if necessary. The search keeps a list of the operations that
+  // led to each of its states. When these lists take much memory, this function deletes the lists
+  // of the states that the search no longer uses.
   void tidy_up() {
     budget_.settled(layer_.states[0].next - layer_.states[0].pending_count);
     if (!space_.trails_are_many()) return;
@@ -168,8 +171,8 @@ class Search {
     space_.keep_trails(layers);
   }
 
-  // Returns true if one of the search's current states (layer_) has put all answered operations
-  // into a valid order. In that case, also appends this order to `order`.
+  // Returns true if the search has found a valid order that contains all answered operations. In
+  // that case, also appends this order to `order`.
   //
   // Before the exhaustive search gives up, it calls this function to check whether its very last
   // step has found a solution.
@@ -189,9 +192,9 @@ class Search {
   PassEnd run_beams(Linearization& order) {
     space_.copy(final_, layer_);
     size_t depth = 0;
-    // The furthest step at which the search has got stuck so far. After getting stuck, the search
-    // goes back and tries again, keeping more states after each step. That is slow, so it returns
-    // to the normal number of states once it has passed trouble_depth.
+    // The furthest step at which the search has got stuck so far. Normally, the search follows only
+    // a few possible orders at once. After getting stuck, it goes back and follows more of them.
+    // That is slow, so it does this only until it has passed trouble_depth.
     size_t trouble_depth = 0;
     size_t attempt_count = 0;
     bool complete = !space_.has_ambiguous();
@@ -236,17 +239,17 @@ class Search {
     snapshots_.push_back({{}, depth, complete});
     space_.copy(layer_, snapshots_.back().layer);
     if (!space_.is_full()) return;
-    // There was not enough memory for this copy of the search's state. Drop it, free some older
-    // copies, and continue. This is safe, because the copies serve only for backtracking: with
-    // fewer of them, the search just has to go back further.
+    // There was not enough memory to save the search's current position. Drop the incomplete copy,
+    // free some older saved positions, and continue. This is safe, because the positions are only
+    // used for backtracking. If one is missing, the search goes back to an earlier one.
     drop_last_snapshot();
     space_.set_full(false);
     thin_out_snapshots();
   }
 
-  // Saves memory by deleting every second snapshot in the older half of snapshots_. The search
-  // saves its position in these snapshots, so that it can go back when it gets stuck. It rarely
-  // goes back far, so a few old snapshots are enough.
+  // Frees memory by deleting some of the positions that the search has saved for backtracking
+  // (snapshots_). The search rarely goes back far, so this function deletes every second position
+  // in the older half of the list.
   void thin_out_snapshots() {
     if (snapshots_.empty()) return;
     size_t kept = 1;
@@ -262,11 +265,11 @@ class Search {
   }
 
   // Takes the search back by at least `distance` steps after it has got stuck. The search saves its
-  // position now and then in snapshots_, and this function restores the newest snapshot that is old
-  // enough. If there is none, it restores the earliest position that is still stored (final_).
+  // position now and then, and this function restores the newest saved position that is far enough
+  // back. If there is none, it goes back to the last state that is known to be correct (final_).
   //
-  // Sets `*depth` and `*complete` to the values that they had at the restored position (see
-  // Snapshot).
+  // Sets `*depth` to the number of steps that led to the restored position. Sets `*complete` to
+  // whether the search had tried every possibility up to there.
   void go_back(size_t distance, size_t* depth, bool* complete) {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
@@ -278,12 +281,12 @@ class Search {
   }
 
   // Advances the search for a valid order of the operations by one step: computes the next states
-  // (next_layer_) from the current ones (layer_). Returns false if the checker has reached its
-  // limit of work or memory.
+  // (next_layer_) from the current ones (layer_). The caller will keep at most `width` of them.
+  // Returns false if the checker has reached its limit of work or memory.
   //
-  // `several` says when to try combining several unanswered increments: always if true, and only
-  // when the search is stuck if false. Such combinations are slow to try, but some values of the
-  // counter have no other explanation.
+  // A jump in the counter's value may be the sum of several unanswered increments, such as +2 and
+  // +3. Trying such sums is slow, so the function normally does it only when it is stuck. If
+  // `several` is true, it always tries them.
   bool expand_beam(size_t width, bool several) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -294,9 +297,8 @@ class Search {
     const size_t state_count = layer_.states.size();
     const uint32_t spent_cap = spent_cap_of(next_layer_, width);
     for (size_t s = 0; s < layer_.states.size(); ++s) {
-      // Every state in layer_ needs a call to expand_completed(). The previous loop has made these
-      // calls for the original states. But expand_directed() below can append new states to layer_,
-      // so make the calls for those here.
+      // This loop can append new states to layer_. The previous loop has tried the successful
+      // increments only on the original states, so try them on each new state here.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
       if (layer_.states[s].spent_count >= spent_cap) continue;
       if (several && !spend(several_cost(layer_.states[s]))) return false;
@@ -310,11 +312,12 @@ class Search {
     return true;
   }
 
-  // Returns the cost that a new search state should not exceed, because the search keeps only the
-  // `width` cheapest states in `layer`. For example, if `width` is 3 and the states cost 0, 1, 2
-  // and 5, the result is 2. There is no limit while `layer` has fewer than `width` states.
+  // The search keeps only the `width` cheapest states in `layer`. A state's cost is the number of
+  // unanswered increments that it assumes to have taken effect.
   //
-  // A state's cost is the number of unanswered increments that it assumes to have taken effect.
+  // This function returns the highest cost among the states that would be kept, so that the caller
+  // can avoid creating more expensive ones. For example, if `width` is 3 and the costs are 0, 1, 2
+  // and 5, the result is 2. If there are fewer than `width` states, the result is UINT32_MAX.
   uint32_t spent_cap_of(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
     spent_counts_.clear();
@@ -324,9 +327,9 @@ class Search {
     return *last;
   }
 
-  // Runs the exhaustive search, which tries every possible next operation at every step. It skips
-  // the first part of the history, for which the order of the operations is already settled. final_
-  // holds the state after that part, and the search continues from there.
+  // Runs the exhaustive search, which tries every possible next operation at every step. The faster
+  // beam search has run before, and may already have settled the order of the first operations. So
+  // this search starts from the last settled state (final_), not from the start of the history.
   PassEnd run_exact(Linearization& order) {
     while (!snapshots_.empty()) drop_last_snapshot();
     space_.free(layer_);
@@ -358,10 +361,9 @@ class Search {
     return PassEnd::kProvenEmpty;
   }
 
-  // Of the states that the search is following, returns the one that has come furthest through the
-  // history. For example, a state that has applied all operations that returned before time 100 is
-  // further than one that is stuck at time 80. State::limit holds this time. If the search fails,
-  // the message to the user describes this state.
+  // Returns the current search state that has come furthest through the history. This is the state
+  // with the highest `limit`: a state has applied all answered operations that returned before its
+  // `limit`. If the search fails, the message to the user describes this state.
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {
@@ -370,9 +372,9 @@ class Search {
     return *best;
   }
 
-  // Returns the operations that remain after `beginning`, the part that the search has already put
-  // in order. They form a history of their own, in which the counter starts with the value that
-  // `beginning` left.
+  // Returns the operations that the search has not yet put into their final order: all except those
+  // listed in `beginning`. The result is a history of its own. Its initial value is the counter's
+  // value after the listed operations.
   CounterOps ops_from_final(const Linearization& beginning) const {
     if (beginning.empty()) return input_;
     Linearization done = beginning;
@@ -389,11 +391,11 @@ class Search {
   }
 
   // Explains a violation by returning a few operations that contradict each other. Returns an empty
-  // list if none are found. `beginning` is the first part of the history, which already has a valid
-  // order, so its operations are ignored.
+  // list if none are found. The operations listed in `beginning` are ignored, because the search
+  // has already found a valid order for them.
   //
-  // At first, the function examines the history only up to the time at which the checker got stuck.
-  // If this reveals no contradiction, it includes later operations.
+  // The search has failed at some time in the history, because no operation could come next. This
+  // function tries the operations up to that time, and adds later ones only if necessary.
   std::vector<uint32_t> find_contradiction_behind(const Linearization& beginning) const {
     const CounterOps rest = ops_from_final(beginning);
     const State& state = furthest();
@@ -480,19 +482,19 @@ class Search {
   const CounterOps& input_;
   const size_t beam_width_;
   const size_t width_min_;
-  // The search for a valid order of the operations saves a copy of its progress once in this many
-  // steps. If it gets stuck, it can continue from such a copy instead of starting again.
+  // The number of steps after which the search saves its position again. If the search later
+  // reaches a dead end, it can go back to a saved position and try other orders of the operations,
+  // instead of starting from the beginning.
   const size_t snapshot_distance_;
-  // The minimum number of steps that the search goes back when it reaches a dead end. If it gets
-  // stuck again before it has passed that point, it goes back twice as far, then four times as far,
-  // and so on.
+  // The minimum number of steps that the search goes back when it reaches a dead end. This distance
+  // doubles with each failed retry, and is reset once the search gets further than ever before.
   const size_t back_min_;
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
-  // Holds a single state: the earliest one to which the search can still backtrack. The search has
-  // ruled out every alternative to this state. The operations that led to it are therefore final,
-  // and have already been written to the result.
+  // The last state that is known to be correct: if there is a valid order of the operations, it
+  // passes through this state. So the search never backtracks further, and the operations that led
+  // here have already been written to the result. The state is stored as a Layer with one element.
   Layer final_;
   size_t final_depth_ = 0;
   Layer layer_;

@@ -19,8 +19,8 @@ namespace tally::sim::checker {
 Answer solve_search(const CounterOps& ops, size_t beam_width, Budget& budget, Linearization& order,
                     Explanation& why);
 
-// Returns the same verdict as solve_search, but neither a linearization nor a reason. This is
-// faster, because finding the reason for a violation takes time.
+// Decides whether the history of one counter is linearizable, like solve_search() above, but
+// returns only the verdict. It is faster, because it spends no time on explaining a violation.
 Answer decide_by_search(const CounterOps& ops, size_t beam_width, Budget& budget);
 
 }  // namespace tally::sim::checker

@@ -6,17 +6,17 @@
 namespace tally::sim {
 namespace {
 
-// Limits how many operations are drawn in the picture of a history. The picture of a violation
-// shows at most kShownMax operations. Any other picture shows at most kShownMax operations that
-// took effect. It may add operations that had no effect, up to a total of 2 * kShownMax.
+// Limits how many operations are drawn in the picture of a history. There is one exception: if the
+// history has no violation, operations without an effect may fill the picture up to twice this
+// number.
 constexpr size_t kShownMax = 300;
 // Limits the size of the picture of a history that is not linearizable. Around each operation that
 // is involved in the violation, at most this many earlier and this many later operations are drawn.
 constexpr size_t kAroundMax = 40;
 
-// Chooses which operations to draw for a history without a violation. The picture shows the
-// beginning of the history, up to the first kShownMax operations that took effect. Operations in
-// that part of the history that had no effect are drawn too.
+// Chooses which operations to draw for a history without a violation:
+// - the first kShownMax operations that took effect, and
+// - the operations from the same period that had no effect, such as failed requests.
 void choose_from_start(const History& history, const CheckResult& result,
                        const std::vector<size_t>& by_invoke, Segment& segment) {
   std::vector<bool> effective(history.size(), false);

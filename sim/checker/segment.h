@@ -24,9 +24,9 @@ struct Segment {
   bool other_counters = false;  // true if the history has other counters, which are not drawn
 };
 
-// Chooses the operations to show in a picture of the checker's `result`: at most a few hundred, all
-// on the same counter. `history` must outlive the returned Segment, because Segment::counter points
-// into it.
+// Chooses which part of `history` to draw: at most a few hundred operations, all on the same
+// counter. If `result` reports a violation, the operations around the violation are chosen.
+// REQUIRES: `history` outlives the return value, whose field `counter` points into `history`.
 Segment choose_segment(const History& history, const CheckResult& result);
 
 }  // namespace tally::sim

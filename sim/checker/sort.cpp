@@ -23,9 +23,11 @@ bool key_before(const SortKey& a, const SortKey& b) {
   return a.slot < b.slot;
 }
 
-// Performs one pass of a radix sort: copies the keys from `from` to `to`, sorted by one digit. The
-// digit is taken from `key.pre - low`, where `low` is the smallest `pre` of all keys. It is
-// kDigitBits bits wide and begins at bit `shift`. Keys with equal digits keep their order.
+// Performs one pass of a radix sort: copies the keys from `from` to `to`, sorted by one digit. Keys
+// with equal digits keep their order.
+//
+// The number to sort by is the field SortKey::pre minus `low`, the smallest value of this field.
+// The digit is kDigitBits bits of that number, beginning at bit `shift`.
 void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint64_t low,
                 uint32_t shift) {
   std::array<uint32_t, kDigitCount> cursors{};
@@ -42,17 +44,17 @@ void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint
   for (const SortKey& key : from) to[cursors[digit(key)]++] = key;
 }
 
-// Sorts the keys by `pre`, the counter's value before the operation. For equal values, reads come
-// before increments. Takes linear time.
+// Sorts `keys` in linear time. Each key stands for one operation, and its field `pre` is the
+// counter's value before that operation. The keys are sorted by `pre`. For equal values, reads come
+// before increments.
 // REQUIRES: all values of `pre` lie between `low` and `high`.
 void radix_sort(std::vector<SortKey>& keys, uint64_t low, uint64_t high) {
-  // The main sort criterion is the counter's value `pre`. For equal values, reads come before
-  // increments. A radix sort handles the least important criterion first, so:
+  // A radix sort handles the least important criterion first:
   // 1. Move the reads before the increments.
-  // 2. Sort by `pre`, one digit per pass, beginning with the lowest digit. To have fewer digits to
-  //    sort, subtract the lowest value, `low`.
+  // 2. Sort by the counter's value, one digit per pass, beginning with the lowest digit.
   //
-  // Keys with equal digits keep their order, so no pass undoes the earlier ones.
+  // Each pass keeps elements with equal digits in order, so it does not undo the earlier passes.
+  // Step 2 subtracts the lowest value (`low`) from all values, so that they have fewer digits.
   std::vector<SortKey> other(keys.size());
   size_t get_count = 0;
   for (const SortKey& key : keys) get_count += key.is_increment == 0;

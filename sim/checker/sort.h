@@ -12,8 +12,8 @@ namespace tally::sim::checker {
 
 struct SearchOp;
 
-// The key for sorting a successful operation by the value that the counter had before it. The code
-// sorts keys instead of whole operations, because keys are smaller and so faster to move.
+// Stands in for one successful operation while the operations are sorted by counter value. A key is
+// smaller than a whole operation, and so is faster to move.
 struct SortKey {
   uint64_t pre;           // the value before the operation, as an unsigned number
   uint32_t is_increment;  // 1 for an increment, 0 for a read (get), so that reads come first
@@ -21,12 +21,11 @@ struct SortKey {
 };
 
 // Sorts the successful operations by the counter value that each one started from, and writes the
-// result to `keys`. An example of this order is: a read of 5, an increment from 5 to 7, a read of
-// 7. Reads of the same value are sorted by invocation time. Set `upside_down` for a falling
-// counter, to put the highest value first.
+// result to `keys`. For example: a read of 5, an increment from 5 to 7, a read of 7. Set
+// `upside_down` for a falling counter, to put the highest value first.
 //
-// Sorting a long history takes linear time. It is slower only if many reads returned the same value
-// and are not yet in order.
+// Reads of the same value are sorted by invocation time, which can take O(n log n) time. The rest
+// of the work takes linear time for a long history.
 void sort_completed(const std::vector<Completed>& completed, bool upside_down,
                     std::vector<SortKey>& keys);
 

@@ -16,14 +16,15 @@ constexpr size_t kNone = ~size_t{0};
 // Marks an element of scratch_pending_ as deleted, after the search has executed that operation.
 // All marked elements are later removed together, which is faster than removing them one by one.
 constexpr uint32_t kTaken = ~uint32_t{0};
-// The greatest number of search states that a Layer holds without a hash table. With so few states,
-// it finds duplicates by simply comparing a new state with each existing one.
+// The search must check each new state for duplicates. Up to this number of existing states, it
+// simply compares the new state with each of them. With more states, it uses a hash table.
 constexpr size_t kUnhashedMax = 16;
 
 // Returns a hash of a search state, for finding duplicates quickly. The hash covers the counter's
-// value and the answered operations that the state has applied. States that differ only in their
-// unanswered increments get the same hash on purpose, so that the search can compare them and drop
-// the worse ones.
+// value, and which of the operations with a known outcome have taken effect.
+//
+// Increments with an unknown outcome are left out on purpose. States that differ only in those
+// increments then get the same hash, so that is_surpassed() can find and compare them.
 uint64_t hash_frontier(const State& state, const uint32_t* pending, size_t pending_count) {
   const uint64_t seed = static_cast<uint64_t>(state.value) * 0x9E3779B97F4A7C15U + state.next;
   return XXH3_64bits_withSeed(pending, pending_count * sizeof(uint32_t), seed);
@@ -72,9 +73,9 @@ void StateSpace::load_ops(const CounterOps& ops) {
                     .kind = Kind::kRejected});
   }
   sort_by_invocation(ops_);
-  // Prevent an overflow of State::lateness, which is a sum of the return times of many operations.
-  // Each time in nanoseconds is divided by 2^lateness_shift_ before it is added. Choose the
-  // smallest shift that is sure to keep the sum below 2^63.
+  // The search ranks its states by State::lateness, a sum of many return times in nanoseconds. To
+  // prevent an overflow, each time is shifted right by lateness_shift_ bits before it is added.
+  // Choose the smallest shift that is sure to keep the sum below 2^63.
   uint64_t span = 0;
   for (const SearchOp& op : ops_) span = std::max(span, since_first_invoke(op.ret));
   const uint64_t share = (uint64_t{1} << 63) / std::max<uint64_t>(ops_.size(), 1);
@@ -117,12 +118,12 @@ void StateSpace::make_start(Layer& layer) {
   add_scratch(layer, 0);
 }
 
-// Applies as many reads and rejected increments as possible to the search state that is being built
-// (scratch_). Such an operation can be applied if its result fits the counter's value, and all
-// operations that returned before it began are already applied. So applying one can make others
-// possible, which is why the function loops.
+// Lets as many reads as possible take effect in scratch_, the search state that is being built. A
+// read can take effect if it returned the counter's current value, and no other operation has to
+// come first. One read can unblock another, which is why the function loops. Increments that the
+// server rejected are treated like reads, because they do not change the counter either.
 //
-// These operations do not change the counter, so the search need not try them in different orders.
+// Since the counter stays the same, the search need not try these operations in different orders.
 void StateSpace::settle() {
   do {
     enable();
@@ -144,22 +145,24 @@ void StateSpace::enable() {
   }
 }
 
-// Extends the state that is being built (scratch_) with operations that do not change the counter:
-// reads and rejected increments. Applies each one that can come next and whose answer fits the
-// counter's value. At the value 5, for example, these could be a read that returned 5, and a
-// rejected increment by 1 with the upper bound 5.
+// Goes through the operations that may take effect next (scratch_pending_), and applies those that
+// agree with the counter's value without changing it. If the counter is 5, for example, these are:
+// - reads that returned 5, and
+// - increments that the server rejected, if adding them to 5 would be out of bounds.
 //
-// Returns true if any operation was applied. Otherwise, returns false and lists in
-// scratch_candidates_ the successful increments that can come next.
+// Returns true if any operation was applied.
+//
+// The function also collects the successful increments that start from the counter's value, in
+// scratch_candidates_. This list is valid only if the function returns false.
 bool StateSpace::take_observers() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
   }
   size_t match_count = 0;
-  // First collect the operations that might take effect next. If the counter is 5, these are the
-  // operations that saw the value 5, and all rejected increments. This loop is only a rough filter,
-  // and avoids branches in order to be fast. The second loop examines the collected operations more
-  // closely.
+  // Collect the operations that might fit the counter's value. At the value 5, for example, these
+  // are the operations that saw 5. A rejected increment reveals no exact value, so collect all of
+  // those too. This loop is only a rough filter, and avoids branches in order to be fast. The
+  // second loop does the exact check.
   for (uint32_t i = 0; i < scratch_pending_.size(); ++i) {
     const SearchOp& op = ops_[scratch_pending_[i]];
     scratch_candidates_[match_count] = i;
@@ -185,34 +188,34 @@ bool StateSpace::take_observers() {
   return taken_count > 0;
 }
 
-// Applies the successful increment ops_[p] to the search state that is being built (scratch_).
-// REQUIRES: the caller has already removed `p` from scratch_pending_, the list of operations that
-// wait to be applied.
+// Lets the successful increment ops_[p] take effect in the search state that is being built.
+// REQUIRES: the caller has already removed `p` from the waiting operations (scratch_pending_).
 void StateSpace::take_increment(uint32_t p) {
   scratch_.value = ops_[p].post;
   scratch_.lateness += since_first_invoke(ops_[p].ret) >> lateness_shift_;
   push_trail_op(ops_[p].index);
 }
 
-// Compares `state` with the search state that is being built (scratch_). Returns true if both have
-// the same counter value, and have applied the same answered operations. They may still differ in
-// which unanswered increments they have applied.
+// Returns true if `state` matches scratch_, the search state that is being built, in two ways:
+// - The counter has the same value.
+// - The same operations have taken effect. Increments with an unknown outcome are not compared.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
-  // Compare `lateness` first, because it is the quickest way to tell most states apart. It is the
-  // sum of the return times of the successful increments that a state has applied. Two states with
-  // different sums cannot have applied the same increments.
+  // Compare `lateness` first, because it tells most states apart quickly. It works like a checksum
+  // here: if the same successful increments have taken effect in two states, their `lateness` is
+  // equal.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Compares an existing search state with the new one (scratch_). Returns true if the new state has
-// used every unanswered increment that the existing state has used. For example, the existing state
-// has used {+2}, and the new one {+2, +3, -3}. The existing state then still has every choice that
-// the new one has.
+// Returns true if an existing search state has every option that the new state (scratch_) has.
 //
-// used[c] is the number of increments from classes_[c] that the existing state has used.
+// An increment with an unknown outcome is an option: the search may use it once, to explain a
+// change of the counter. For example, the existing state has used {+2}, and the new state has used
+// {+2, +3, -3}. The result is true, because the existing state can still use +3 and -3.
+//
+// `used` counts the increments that the existing state has used, for each element of classes_.
 bool StateSpace::spent_no_more(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
     if (used[c] > scratch_used_[c]) return false;
@@ -220,9 +223,9 @@ bool StateSpace::spent_no_more(const uint32_t* used) const {
   return true;
 }
 
-// Appends an operation to the list of operations that lead to the search state being built
-// (scratch_). `index` is the operation's position in the history. If memory runs out, the function
-// only sets the flag full_, which makes add_scratch() discard the state.
+// Records that an operation takes effect next, in the order that the search is currently trying.
+// `index` is the operation's position in the history. If memory runs out, the function only sets
+// full_, and the unfinished search state is later discarded.
 void StateSpace::push_trail_op(uint32_t index) {
   if (trail_ops_.size() == trail_ops_.capacity() && !budget_.make_room(trail_ops_, 1)) {
     full_ = true;
@@ -240,12 +243,11 @@ bool StateSpace::make_room(Layer& layer, size_t pending_count, size_t candidate_
          budget_.make_room(layer.used, classes_.size()) && budget_.make_room(trails_, 1);
 }
 
-// Adds the newly built search state (scratch_) to the states in `layer`. The new state is dropped
-// if `layer` already has one that is at least as good, or too many similar ones (see
-// is_surpassed()).
+// Adds the newly built search state (scratch_) to `layer`, unless is_surpassed() finds that the
+// state is not worth keeping, or memory runs out.
 //
-// The new state was built from an earlier one. trails_[parent] records the operations that led to
-// that earlier state.
+// The new state was built by extending an earlier state. Pass State::trail of that earlier state as
+// `parent`, so that the whole order of operations can be traced back later.
 void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
   if (full_ || is_surpassed(layer)) {
     trail_ops_.resize(trail_begin_);
@@ -274,13 +276,14 @@ void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
   }
 }
 
-// Returns true if the search state that is being built (scratch_) is not worth adding to `layer`.
+// Returns true if the newly built search state (scratch_) is not worth adding to `layer`.
 //
-// The new state is compared with its variants in `layer`. These are the states that differ from it
-// only in which unanswered increments they have applied. It is not worth adding in two cases:
-// - A variant can still apply every increment that the new state can, so the new state offers no
-//   new choice.
-// - The number of variants has already reached the limit, variant_count_max_.
+// Two states are variants of each other if they differ only in which increments with an unknown
+// outcome have taken effect. For example, one explains a rise of 5 by +2 and +3, and the other by a
+// single +5. The new state is not worth adding in two cases:
+// - `layer` has a variant that needed only a subset of the increments that the new state needed.
+//   Whatever can follow the new state can also follow that variant.
+// - `layer` already has variant_count_max_ variants of the new state.
 bool StateSpace::is_surpassed(const Layer& layer) const {
   size_t variant_count = 0;
   auto surpasses = [&](size_t other) {
@@ -328,11 +331,11 @@ void StateSpace::rebuild_table(Layer& layer) {
   for (size_t s = 0; s < layer.states.size(); ++s) put_into_table(layer, s);
 }
 
-// Begins to build a new search state in scratch_, as a copy of layer.states[s]. Also copies the
-// state's list of operations that wait to be applied, into scratch_pending_.
+// Begins to build a new search state, by copying layer.states[s] into scratch_.
 //
-// The operation at position `skip` of this list is left out, because the caller is about to apply
-// it. Pass kNone to copy the whole list.
+// Each state has a list of the operations that may take effect next. The copy leaves out element
+// number `skip` of this list, because the caller is about to apply that operation. Pass kNone to
+// copy the whole list.
 void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   scratch_ = layer.states[s];
   const uint32_t* begin = layer.pending.data() + scratch_.pending_begin;
@@ -349,11 +352,11 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   trail_begin_ = static_cast<uint32_t>(trail_ops_.size());
 }
 
-// Returns true if state `s` of `layer` can apply one more increment from classes_[c], a group of
-// identical increments with an unknown outcome. This requires that:
+// classes_[c] is a group of identical increments with an unknown outcome. Returns true if one more
+// of them can take effect in the search state layer.states[s]. This requires that:
 // - the group still has an unused increment,
-// - no operation that the state has yet to apply returned before this increment was invoked, and
-// - adding the increment to `value` respects its lower and upper bound.
+// - all operations that must come before this increment have taken effect, and
+// - adding the increment to `value` keeps the counter within the bounds that the client has set.
 bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const AmbiguousClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
@@ -361,17 +364,18 @@ bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value
          cls.admits(value);
 }
 
-// Takes the oldest unused increment from classes_[c], a group of interchangeable unanswered
-// increments. Applies that increment to scratch_, the search state that is being built.
+// Lets one increment with an unknown outcome take effect in the search state that is being built.
+// classes_[c] is a group of identical increments. The function takes the oldest one that has not
+// taken effect yet.
 void StateSpace::use(size_t c) {
   push_trail_op(classes_[c].indexes[scratch_used_[c]++]);
   scratch_.value += classes_[c].delta;
   ++scratch_.spent_count;
 }
 
-// Finds the groups of unanswered increments that add `delta`, and returns them as a range [first,
-// last) of positions in classes_. There can be several groups, because increments with different
-// bounds are kept apart. The range is empty if there is no such group.
+// Returns the range [first, last) of the elements of classes_ that have this `delta`. The range may
+// be empty. Each element is a group of identical increments. Several groups can have the same
+// delta, such as "add 2, but do not exceed 10" and "add 2, but do not exceed 50".
 std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
   const auto low = std::lower_bound(
       classes_.begin(), classes_.end(), delta,
@@ -382,9 +386,9 @@ std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
           static_cast<size_t>(high - classes_.begin())};
 }
 
-// Returns true if the search need not try the increment `p` next, because trying `other` is enough.
-// This is the case if both make the same change, such as from 5 to 7, and `other` was answered
-// earlier. `p` then has more time to take effect, so nothing is lost by applying `other` first.
+// Returns true if the increments `other` and `p` make the same change, such as from 5 to 7, and
+// `other` was answered first. The search then need not try `p` before `other`: if `p` first and
+// `other` second is a valid order, then swapping the two gives a valid order too.
 bool StateSpace::covers(uint32_t other, uint32_t p) const {
   const SearchOp& x = ops_[other];
   const SearchOp& y = ops_[p];
@@ -397,8 +401,8 @@ void StateSpace::expand_completed(const Layer& layer, size_t s, Layer& next) {
   const uint32_t* pending = layer.pending.data() + state.pending_begin;
   const uint32_t* candidates = layer.candidates.data() + state.candidate_begin;
   // Choose the increments to try next. If several make the same change, such as from 5 to 7, try
-  // only the one that was answered first. An increment must take effect before it is answered, so
-  // this one is the most urgent.
+  // only the one that was answered first. This loses no solution: in a valid order that begins with
+  // one of the others, the two increments can simply swap places.
   best_.clear();
   for (uint32_t c = 0; c < state.candidate_count; ++c) {
     const uint32_t i = candidates[c];
@@ -431,12 +435,13 @@ void StateSpace::expand_closure(Layer& layer, size_t s) {
   }
 }
 
-// Returns how many of the identical increments in classes_[c] add up to exactly `missing`. For
-// example, if each adds 2 and `missing` is 6, the result is 3.
+// Returns how many of the identical increments in the group classes_[c] add up to exactly
+// `missing`. For example, if each adds 2 and `missing` is 6, the result is 3.
 //
 // Returns 0 instead in these cases:
 // - No number of them gives this sum.
-// - Too few of them can be applied in the search state layer.states[s].
+// - Not enough of them can take effect next in layer.states[s], for example because most are
+//   already used up.
 // - A single increment is enough. expand_directed() has already tried that.
 uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128 missing) const {
   const AmbiguousClass& cls = classes_[c];
@@ -459,10 +464,10 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   const State state = layer.states[s];
   for (size_t i = 0; i < state.pending_count; ++i) {
     const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
-    // `op` found the counter at the value op.pre. The code below applies unanswered increments to
-    // reach this value, so skip `op` if the counter is already there. Also skip `op` if it is a
-    // rejected increment, because a rejection reveals no exact value. Rejections are left to the
-    // exhaustive search (see expand_closure()).
+    // The code below looks for increments with an unknown outcome that bring the counter to op.pre,
+    // the value that `op` saw. There is nothing to look for in two cases:
+    // - `op` is a rejected increment, which reveals no exact value. expand_closure() handles those.
+    // - The counter already has this value.
     if (op.kind == SearchOp::Kind::kRejected || op.pre == state.value) continue;
     const auto [low, high] = classes_of(__int128{op.pre} - state.value);
     if (low == high && !several) continue;
@@ -481,12 +486,12 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   }
 }
 
-// Looks for several unanswered increments that together bring the counter to the value that an
-// operation saw. For example, if the counter is 3 and a read returned 9, the function may try 2+2+2
-// and 1+5. It adds a new search state for each combination that works.
+// Tries to explain the counter value that an operation saw, by combining several increments with an
+// unknown outcome. For example, if the counter is 3 and a read returned 9, the function may try
+// 2+2+2 and 1+5. It adds a new search state for each combination that works.
 //
-// The function starts from layer.states[s]. That state has a list of operations that could come
-// next, and `i` is the operation's position in this list.
+// The function starts from the state layer.states[s]. The operation to explain, such as the read
+// above, is element `i` of that state's list of pending operations.
 void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
@@ -506,13 +511,12 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   }
 }
 
-// Creates a new search state from state `s` of `layer`. First applies `batch`, a few increments
-// with an unknown outcome. Then applies the `i`-th of the operations that may come next. For
-// example, the batch raises the counter from 3 to 5, and the operation is a read that returned 5.
+// Creates a new search state from layer.states[s], in two steps:
+// 1. The increments in `batch` take effect. For example, they raise the counter from 3 to 5.
+// 2. The state's `i`-th pending operation takes effect. For example, it is a read that returned 5.
 //
-// If the operation is a successful increment, the new state is added to `next`, and otherwise to
-// `layer`. This is because all states of one layer have applied the same number of successful
-// increments.
+// A layer holds states with the same number of successful increments. So the new state goes into
+// the layer `next` if step 2 is an increment, and otherwise into `layer`.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
@@ -600,8 +604,8 @@ void StateSpace::reset_trails() {
 }
 
 void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
-  // Remove the unused elements of trails_, the records of which operations led to each state.
-  // `places` serves two purposes in turn:
+  // Each element of trails_ records the operations that led to one state. Remove the elements that
+  // are no longer needed. `places` serves two purposes in turn:
   // 1. places[i] is set to 1 if trails_[i] is still in use.
   // 2. When that element is moved towards the front of trails_, places[i] is set to its new
   //    position.
@@ -611,9 +615,9 @@ void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
   for (const Layer* layer : layers) {
     for (const State& state : layer->states) places[state.trail] = 1;
   }
-  // Also mark the ancestors of each trail that is in use. A trail is a list of operations, but it
-  // stores only the last few, and links to a parent trail for the earlier ones. A parent always
-  // comes before its children in trails_, so one pass from back to front marks all ancestors.
+  // A trail is a list of operations. It stores only the last few, and links to a parent trail for
+  // the earlier ones. So the ancestors of a trail that is in use must be kept too. A parent always
+  // comes before its children in trails_, so one pass from back to front finds all ancestors.
   for (size_t t = trails_.size(); t-- > 1;) {
     if (places[t] != 0) places[trails_[t].parent] = 1;
   }

@@ -43,10 +43,10 @@ namespace tally::sim::checker {
 struct SearchOp {
   enum class Kind : uint8_t { kIncrement, kGet, kRejected };
 
-  // For a successful operation, the counter's value was `pre` before it and `post` after it.
-  //
-  // A rejected increment would have succeeded at any counter value from `pre` to `post`. Since it
-  // was rejected, the counter must have been outside this range.
+  // The meaning of `pre` and `post` depends on `kind`:
+  // - For a successful operation, they are the counter's value before and after the operation.
+  // - For a rejected increment, they are the lowest and highest value that the counter cannot have
+  //   had, because the server would then have accepted the increment.
   int64_t pre;
   int64_t post;
   int64_t invoke;
@@ -54,20 +54,21 @@ struct SearchOp {
   uint32_t index;  // position in the history
   Kind kind;
 
-  // Returns true if this operation changes nothing, and would get its recorded answer if the
-  // counter were at `value`. There are two such cases:
-  // - a read that returned `value`, and
-  // - a rejected increment that would have taken the counter from `value` out of bounds.
+  // Returns true if this operation is one of the following:
+  // - a read that returned `value`, or
+  // - a rejected increment that would be out of bounds if it were added to `value`.
+  //
+  // In both cases, the operation can take effect while the counter is `value`, and changes nothing.
   bool observes(int64_t value) const {
     if (kind == Kind::kGet) return pre == value;
     return kind == Kind::kRejected && (value < pre || value > post);
   }
 };
 
-// A group of unanswered increments that add the same delta and have the same lower and upper limit
-// for the counter. The two vectors below list them in the order in which they were invoked. The
-// increments are interchangeable, so the search always uses them in that order, and only has to
-// remember how many it has used.
+// A group of identical increments with an unknown outcome. For example, they all say "add 2, but
+// only if the result is from 0 to 10". The two vectors below list them in the order in which they
+// were invoked. The increments are interchangeable, so the search always uses them in that order,
+// and only has to remember how many it has used.
 struct AmbiguousClass {
   int64_t delta;
   int64_t lower;
@@ -86,28 +87,28 @@ struct AmbiguousClass {
 // the counter.
 //
 // Each state also has two lists:
-// - Pending: the operations that could take effect next, because all operations that returned
-//   before they began have taken effect.
-// - Candidates: the pending increments that are possible at the counter's current value.
+// - Pending: the operations that are not waiting for any earlier operation, and so may come next.
+// - Candidates: the pending increments that start from the counter's current value. For example, an
+//   increment from 5 to 7 is a candidate if the counter is 5.
 //
 // The lists of many states are stored together in the vectors Layer::pending and Layer::candidates.
 // The `_begin` and `_count` fields say which part of each vector belongs to this state.
 struct State {
   int64_t value = 0;
-  // The earliest return time among the answered operations that have not been applied yet. The
-  // search may apply an operation next only if it was invoked by this time. For example, if an
-  // unapplied operation returned at time 100, it must come before one that was invoked at time 120.
+  // An operation may take effect next only if it was invoked by this time. For example, suppose
+  // that A returned at time 100, and has not taken effect yet. Then an operation that was invoked
+  // at time 120 must wait for A. So `limit` is the earliest return time of any remaining operation.
   int64_t limit = 0;
-  // The sum of the return times of the successful increments that this state has applied, scaled
-  // down to prevent an overflow.
+  // A score for choosing which states to keep when the search has too many. Lower is better.
   //
-  // When the search has too many states, it prefers to keep those with a low sum. They have already
-  // applied the increments that returned earliest. The remaining increments have later deadlines,
-  // so they are easier to put in a valid order.
+  // An increment must take effect before it returns, so its return time is a deadline. The score is
+  // the sum of the deadlines of the successful increments that have taken effect, scaled down to
+  // prevent an overflow. A low sum means that the urgent increments are done, which makes the rest
+  // easier to put in a valid order.
   uint64_t lateness = 0;
-  // The position in StateSpace::ops() of the first operation that was invoked too late to come
-  // next. Some other operation had already returned by then, and must be applied first. The list is
-  // sorted by invocation time, so all operations after this position must wait too.
+  // The position in StateSpace::ops() of the first operation that must still wait. An operation
+  // must wait if it was invoked after the time `limit`. ops() is sorted by invocation time, so all
+  // operations after this position must wait too.
   uint32_t next = 0;
   uint32_t spent_count = 0;  // how many increments with an unknown outcome have taken effect
   // Identifies the sequence of operations that led to this state. It is an index into
@@ -119,27 +120,27 @@ struct State {
   size_t candidate_begin = 0;  // position in Layer::candidates
 };
 
-// The states that the checker has reached after a given number of steps in its search for a valid
-// order of the operations. Each step applies one successful increment. After 3 steps, for example,
-// every state in the layer has applied three successful increments, though not necessarily the same
-// three. No state is stored twice.
+// The checker searches for a valid order of the operations by building many possible orders side by
+// side. Each step extends them by one successful increment. A Layer holds the results of one step,
+// as State objects. After step 3, for example, three successful increments have taken effect in
+// each State, though not necessarily the same three. No State is stored twice.
 struct Layer {
   std::vector<State> states;
-  // For each state, a list of the operations that could take effect next. If A returned before B
-  // began, then B is listed only once A has taken effect.
+  // Each element of `states` has a list of the operations that could take effect next. If A
+  // returned before B began, then B is listed only once A has taken effect.
   //
-  // This vector holds the list of state 0, then that of state 1, and so on. Each element is a
-  // position in StateSpace::ops().
+  // This vector is the concatenation of all those lists. It stores each operation as a position in
+  // StateSpace::ops().
   std::vector<uint32_t> pending;
-  // For each state, the increments that can be applied next, because their result fits the state's
-  // counter value. If the value is 5, for example, an increment by 2 fits only if it returned 7.
+  // Each element of `states` has a list of the increments that fit its counter value and can come
+  // next. If the value is 5, for example, an increment by 2 fits only if it returned 7.
   //
-  // This vector holds the list of state 0, then that of state 1, and so on. The elements refer to
-  // `pending`: for example, 0 stands for the state's first pending operation.
+  // This vector is the concatenation of all those lists. It stores each increment as a small
+  // number: 0 means the state's first pending operation, 1 its second, and so on.
   std::vector<uint32_t> candidates;
-  // A table of how many increments with an unknown outcome each search state assumes to have taken
-  // effect. It has one row for each element of `states`, and one column for each group of equal
-  // increments (AmbiguousClass). It is stored row by row.
+  // A table, stored row by row. Each row belongs to one element of `states`. Each column belongs to
+  // one group of identical increments with an unknown outcome (AmbiguousClass). A cell says how
+  // many increments of that group have taken effect in that state.
   std::vector<uint32_t> used;
   // A hash table for finding duplicates among `states` quickly. Each slot holds a position in
   // `states` plus 1, or 0 if the slot is free. While there are only a few states, the table stays
@@ -165,29 +166,30 @@ class StateSpace {
   const std::vector<SearchOp>& ops() const { return ops_; }
   bool has_ambiguous() const { return !classes_.empty(); }
   // Returns how many different kinds of increments there are among those with an unknown outcome.
-  // Two increments are of the same kind if they have the same delta and the same bounds.
+  // Two increments are of the same kind if they make the same request, such as "add 2, but do not
+  // exceed 10".
   size_t class_count() const { return classes_.size(); }
 
   // Returns true if memory has run out. The search may then have lost states that lead to a
   // solution, so finding no linearization does not prove a violation.
   bool is_full() const { return full_; }
   void set_full(bool full) { full_ = full; }
-  // Returns how much unusually slow work, such as comparing long lists, was done since the last
-  // call. A result of 3 means that the work took about as long as 3 ordinary search steps. The
-  // caller counts it towards the search's limit on steps.
+  // The caller limits the number of search steps, but some steps are much slower than others, for
+  // example because they compare long lists. This function returns the extra cost of such steps
+  // since the last call. A result of 3 means that the caller should count 3 additional steps.
   uint64_t take_extra_work();
 
-  // set_variant_count_max() limits how many variants of one search state are kept. Variants differ
-  // only in which unanswered increments took effect. For example, if the counter rose by 5, one
-  // variant may assume +2 and +3, and another a single +5. There can be very many variants, so the
-  // fast, incomplete search keeps only a few. The exhaustive search needs them all, and uses the
-  // default, kNoLimit.
+  // kNoLimit is the default for set_variant_count_max(), which limits how many variants of one
+  // state the search keeps. Variants are different ways to explain the same answers by increments
+  // with an unknown outcome. For example, if the counter rose by 5, one variant may assume +2 and
+  // +3, and another a single +5. There can be very many variants, so the fast, incomplete search
+  // keeps only a few. The exhaustive search needs them all.
   static constexpr size_t kNoLimit = ~size_t{0};
   void set_variant_count_max(size_t count) { variant_count_max_ = count; }
 
-  // Puts the first state of the search into `layer`. In this state, the counter has its initial
-  // value, for example 0. Operations that can come first and change nothing, such as a read that
-  // returned 0, have already been applied.
+  // Makes the search's starting state the only element of `layer.states`. In this state, the
+  // counter has its initial value, for example 0. Reads that returned 0 and can come first have
+  // already taken effect. They change nothing, so it never helps to postpone them.
   void make_start(Layer& layer);
   // Returns true if every operation that got an answer has been applied in `state`. The search is
   // then finished: it has found an order of the operations that explains all answers.
@@ -195,13 +197,13 @@ class StateSpace {
     return state.next == ops_.size() && state.pending_count == 0;
   }
 
-  // Takes one step of the search from layer.states[s], using only increments that the server
-  // reported as successful. For each of them that can come next in the order of operations, adds
-  // the resulting state to `next`.
+  // Extends the search state layer.states[s] by one increment that the server reported as
+  // successful. Tries each such increment that can take effect next, and adds the resulting states
+  // to `next`.
   void expand_completed(const Layer& layer, size_t s, Layer& next);
-  // Tries every increment with an unknown outcome that can come next in layer.states[s], and adds
-  // each resulting state to the same `layer`. The new states belong there because only a successful
-  // increment moves the search on to the next layer.
+  // Extends the search state layer.states[s] by one increment with an unknown outcome. Tries each
+  // such increment that can take effect next. The resulting states are added to the same `layer`,
+  // because a layer holds the states that have the same number of successful increments.
   void expand_closure(Layer& layer, size_t s);
   // Assumes that an increment with an unknown outcome took effect, but only where this explains the
   // answer to another operation. For example, suppose that the counter is 3 in state `s`, and that
@@ -211,9 +213,10 @@ class StateSpace {
   // is a get, the state is added to `layer`. If `several` is true, the function also tries to reach
   // the value with several equal increments, or with two different ones.
   void expand_directed(Layer& layer, size_t s, bool several, Layer& next);
-  // Keeps only the `width` most promising search states in `layer`, and drops all others. The best
-  // states have used the fewest unanswered increments, and so have the most left to explain later
-  // answers. In a tie, the state with the lower State::lateness wins.
+  // Keeps only the `width` most promising search states in `layer`, and drops all others. A state
+  // is more promising if fewer increments with an unknown outcome have taken effect in it, because
+  // the search can still use the rest. In a tie, the state with the lower score State::lateness
+  // wins.
   void cut(Layer& layer, size_t width);
 
   // Makes `to` a copy of `from`. If there is not enough memory, `to` stays unchanged, and is_full()
@@ -222,15 +225,15 @@ class StateSpace {
   // Frees the memory of the layer and leaves it empty.
   void free(Layer& layer);
 
-  // Appends to `order` the operations that the search has applied to reach one of its states, from
-  // first to last. To select the state, pass its field State::trail as `trail`.
+  // Appends to `order` the operations that led to a state of the search, from first to last. For
+  // example, call write_trail(state.trail, order).
   void write_trail(uint32_t trail, Linearization& order) const;
   // Deletes all trails. A trail lists the operations that led to a state of the search. Afterwards,
   // the caller must set State::trail to 0 in every state that is still in use. Otherwise, those
   // states would refer to deleted trails.
   void reset_trails();
-  // Returns true if it is time to free memory by calling keep_trails(). This is the case when the
-  // trails, which record the operations that led to each state, have grown large.
+  // Returns true if the trails have grown so large that the caller should delete the unneeded ones
+  // (see keep_trails()). A trail records the operations that led to one state of the search.
   bool trails_are_many() const { return trails_.size() + trail_ops_.size() > trail_count_many_; }
   // Frees memory. For each state, the search stores a trail: the list of operations that led to
   // that state. This function keeps the trails of the states in `layers`, and deletes all others.
@@ -249,9 +252,10 @@ class StateSpace {
     uint32_t end;
   };
 
-  // A short series of unanswered increments that the search applies in one step, such as "+2, +2,
-  // +2" or "+2, +5". It begins with `first_count` equal increments from classes_[first_class]. One
-  // more increment from classes_[second_class] follows, unless `second_class` is kNone.
+  // A few increments with an unknown outcome that the search lets take effect together, such as
+  // "+2, +2, +2" or "+2, +5". A class is a group of identical increments, given as a position in
+  // classes_. The batch takes `first_count` increments from `first_class`. It then takes one from
+  // `second_class`, unless `second_class` is kNone.
   struct Batch {
     size_t first_class;
     uint32_t first_count;
@@ -282,18 +286,18 @@ class StateSpace {
   void add_several(Layer& layer, size_t s, size_t i, Layer& next);
   void add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
 
-  // The search does not clean up trails_ and trail_ops_ until they have more than this many entries
-  // in total. An earlier clean-up would free too little memory to be worth the time. The two
-  // vectors record the orders of operations that the search has tried.
+  // The vectors trails_ and trail_ops_ record the orders of operations that the search has tried.
+  // Their unneeded entries are not deleted until the vectors have more than this many entries in
+  // total. Deleting them earlier would free too little memory to be worth the time.
   static constexpr size_t kTrailCountMany = size_t{1} << 16;
 
   const int64_t initial_;
   Budget& budget_;
   bool full_ = false;
   mutable uint64_t extra_work_ = 0;  // measured in words of memory that were read or copied
-  // The search deletes unneeded entries from trails_ and trail_ops_ when their combined size
-  // exceeds this number (see trails_are_many()). These two vectors record the orders of operations
-  // that the search has tried.
+  // The search records the orders of operations that it has tried, in trails_ and trail_ops_. When
+  // the combined size of these two vectors exceeds this number, the search deletes the entries that
+  // it no longer needs.
   size_t trail_count_many_ = kTrailCountMany;
   size_t variant_count_max_ = kNoLimit;
   std::vector<SearchOp> ops_;  // sorted by (invoke, ret, index)
@@ -303,26 +307,26 @@ class StateSpace {
   std::vector<AmbiguousClass> classes_;  // sorted by (delta, lower, upper)
   std::vector<Trail> trails_;            // element 0 is an empty order, with which all others begin
   std::vector<uint32_t> trail_ops_;
-  // The next state of the search, while it is being built. Its lists, such as its pending
-  // operations, are in the other members whose names begin with scratch_.
+  // The search builds each new State here, before it stores the State in a Layer. The vectors below
+  // whose names begin with scratch_ belong to this State too.
   State scratch_;
-  // True if scratch_.limit is up to date. scratch_.limit caches the earliest return time among the
-  // operations in scratch_pending_. When the operation that returns first is removed from the list,
-  // this flag becomes false, and enable() computes the time again.
+  // True if the cached value scratch_.limit is up to date. That value is the earliest return time
+  // among the pending operations. When the operation with this return time takes effect, the flag
+  // becomes false until the value is computed again.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
-  // The successful increments that can come next in scratch_, the search state that is being built.
-  // Each element is a position in scratch_pending_. Only the first scratch_.candidate_count
-  // elements are valid.
+  // The successful increments that may take effect next in the State that is being built. Each is
+  // stored as a position in the vector above. Only the first scratch_.candidate_count elements are
+  // valid.
   std::vector<uint32_t> scratch_candidates_;
   std::vector<uint32_t> scratch_used_;
   // Temporary buffers. They are members only so that their memory is reused between calls.
   std::vector<uint32_t> best_;
   std::vector<uint32_t> ranking_;
   Layer kept_;
-  // The size that trail_ops_ had when the search began to build its next state (scratch_). The
-  // operations that this state applies are appended to trail_ops_. If the state is discarded, they
-  // are removed by cutting trail_ops_ back to this size.
+  // While the search builds a new State, it appends each operation that takes effect to the vector
+  // trail_ops_. This is the size that the vector had before. If the new State is discarded, the
+  // search cuts the vector back to this size.
   uint32_t trail_begin_ = 0;
 };
 

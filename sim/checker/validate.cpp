@@ -54,8 +54,8 @@ std::string operation_error(const Operation& op) {
 // A result of false does not prove that the history is invalid: it may just be unsorted. The caller
 // must then run slower checks.
 bool lanes_are_in_order(const History& history) {
-  // Describes the most recent operation of one client. `goes_on` is false if that operation never
-  // returned, in which case the client must not start another one.
+  // Describes the most recent operation of one client. `goes_on` is true if that operation has
+  // returned. Only then may the client start another one.
   struct Lane {
     uint64_t sequence;
     int64_t ret;
@@ -75,9 +75,9 @@ bool lanes_are_in_order(const History& history) {
   return true;
 }
 
-// Returns the position of the first operation in the history that reuses a sequence number of its
-// client, or kNone if there is none.
-// REQUIRES: `order` contains all positions in the history. The function sorts it.
+// A client must give each of its operations a different sequence number. Returns the position in
+// the history of the first operation that breaks this rule, or kNone if there is none.
+// REQUIRES: `order` contains the numbers 0 to history.size() - 1. The function reorders them.
 size_t first_duplicate(const History& history, std::vector<size_t>& order) {
   std::sort(order.begin(), order.end(), [&](size_t a, size_t b) {
     const Operation& x = history[a];
@@ -98,9 +98,10 @@ size_t first_duplicate(const History& history, std::vector<size_t>& order) {
 }
 
 // Finds two operations of the same client that overlap in time. Returns their positions in the
-// history, the greater one first, or (kNone, kNone) if there are none. If it finds several such
-// pairs, it returns one whose greater position is lowest, so that the first error is reported.
-// REQUIRES: `order` contains all positions in the history. The function sorts it.
+// history in descending order, such as (7, 3), or (kNone, kNone) if there is no overlap. If it
+// finds several pairs, it returns the one that ends first in the history: (7, 3) rather than (9,
+// 1).
+// REQUIRES: `order` contains the numbers 0 to history.size() - 1. The function reorders them.
 std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size_t>& order) {
   auto end_of = [&](size_t index) {
     return history[index].return_ns.value_or(std::numeric_limits<int64_t>::max());
@@ -196,9 +197,8 @@ class Replay {
   }
 
  public:
-  // The order of operations that the checker has found must keep each counter's operations
-  // together. Returns the name of a counter that breaks this rule, or an empty string if there is
-  // none.
+  // In the order that the checker has found, the operations on each counter must be contiguous.
+  // Returns the name of a counter that breaks this rule, or an empty string if there is none.
   std::string scattered_counter() {
     std::sort(counters_.begin(), counters_.end(),
               [](const std::string* a, const std::string* b) { return *a < *b; });

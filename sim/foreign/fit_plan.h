@@ -14,13 +14,13 @@ bool is_allowed(const System& system, FaultKind kind);
 // not allow. Also calls System::adjust(), in which the system can change any other parameter.
 void fit_params(const System& system, Params& params);
 // Returns the default parameters, which apply wherever a scenario sets no value. They describe a
-// run without faults. They depend on the system under test, which `run` names. Tally with one Raft
-// group gets calm_params() unchanged. Any other system gets a copy that fit_params() has adapted to
-// it.
+// run without faults. The defaults are adapted to the system that a run with the parameters `run`
+// tests (see fit_params()). Only Tally with one Raft group needs no such changes.
 Params calm_params_for(const Params& run);
-// Adapts a random fault plan to the system under test, by removing the faults that this system does
-// not allow. Some faults are triggered by an event that only Tally reports. They get a general
-// trigger instead, such as the election of a leader.
+// Adapts a random fault plan to the system under test, in two ways:
+// - Removes the faults that the system does not allow.
+// - If a fault waits for an event that only Tally reports, makes the fault wait for an event that
+//   any system can have, such as the election of a leader.
 void fit_plan(const System& system, std::vector<Fault>& plan);
 
 }  // namespace tally::sim

@@ -15,9 +15,10 @@
 
 namespace tally::sim {
 
-// A fault can be set to begin at a trace event, such as "became leader". These are the events that
-// are available for this when a system other than Tally is tested. Such a system does not report
-// them itself, so ForeignHost derives them from changes in the node's status.
+// The events that can trigger a fault when a system other than Tally is tested. For example, a node
+// can be crashed as soon as it becomes leader.
+//
+// The system need not report these events. ForeignHost detects them by watching the node's status.
 inline constexpr std::array kGeneralNotes = {NoteKind::recovered,
                                              NoteKind::higher_term_seen,
                                              NoteKind::became_candidate,
@@ -104,8 +105,8 @@ class ForeignHost final : public Host, private NodeEnv {
   // The node's status before its current step. Comparing it with the new status shows what the step
   // has changed.
   NodeStatus before_;
-  // What the node did in its last step, such as becoming the leader. notes_ holds the events that
-  // faults can wait for, and step_text_ holds the text for the trace.
+  // What the node did in its last step, such as becoming the leader. notes_ lists this as events,
+  // which can trigger faults. step_text_ describes it in words, for the trace.
   std::vector<Note> notes_;
   std::string step_text_;
   // Collects the texts that the node passes to trace() while it runs. When the node has finished

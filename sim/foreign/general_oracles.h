@@ -39,7 +39,8 @@ class GeneralOracles final : public Oracles {
   // An entry that at least one node has committed.
   struct Committed {
     // The first node that committed the entry, and the term in which it did so. `node` is kNoNode
-    // if a snapshot replaced the entry before the simulator could see it.
+    // if the simulator has never seen the entry in a log. This happens if a node commits the entry
+    // and replaces it by a snapshot in the same step.
     NodeId node;
     Term committed_in;
     // The term of the entry, and a hash of its content.

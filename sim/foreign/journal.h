@@ -18,9 +18,11 @@ namespace tally::sim {
 
 class Journal {
  public:
-  // Creates a journal that stores its records in `file`. The journal labels its disk calls with
-  // `token`, so that its owner can recognise their results. When such a result arrives, the owner
-  // must call on_disk_done() if the call succeeded, or stop the node if it failed.
+  // Creates a journal that stores its records in `file`.
+  //
+  // The disk reports the result of each call to the node, and not to the journal. The results of
+  // the journal's calls carry `token`. When the node gets such a result, it must call
+  // on_disk_done() if the disk call succeeded, and otherwise stop.
   Journal(Disk& disk, std::string file, DiskToken token)
       : disk_(disk), file_(std::move(file)), token_(token) {}
 

@@ -8,8 +8,7 @@
 namespace tally::sim {
 namespace {
 
-// Creates the system that the simulator tests in place of Tally (see set_system()). Null if it
-// tests Tally itself.
+// The factory function that was passed to set_system(). Null if the simulator tests Tally itself.
 MakeSystem make_own_system;
 
 }  // namespace

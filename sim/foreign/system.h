@@ -36,8 +36,9 @@ struct SystemMessage {
   std::string text = {};
 };
 
-// A client asks a node to increment or read a counter. A client sends an increment again only after
-// the answer kNotApplied, so the system does not have to recognise repeated requests.
+// A client asks a node to increment or read a counter. A client repeats an increment only if a node
+// has answered that the increment will never be executed (kNotApplied). So the system does not have
+// to detect duplicates.
 struct SystemRequest {
   // Identifies the request. The node must copy this number into SystemAnswer::number.
   uint64_t number = 0;
@@ -58,8 +59,8 @@ struct SystemAnswer {
   };
   uint64_t number = 0;
   Result result = Result::kDone;
-  // For kDone and kRefused: the state machine's reply, as written by Counters::apply() or
-  // Counters::read().
+  // The state machine's reply, as written by Counters::apply() or Counters::read(). Used only if
+  // `result` is kDone or kRefused.
   std::string reply = {};
   // The node that the client should ask next, if this node knows one. Used only if `result` is
   // kNotApplied or kUnknown.
@@ -143,8 +144,9 @@ class SystemNode {
   // the voters never change.
   virtual std::optional<std::vector<NodeId>> voters() const { return std::nullopt; }
 
-  // ---- Optional: commands of an administrator. Each command counts as a kind of fault. The
-  // simulator calls a function below only if System::survives() returns true for its kind.
+  // ---- Optional: commands of an administrator. The simulator gives these commands at random, in
+  // the same way as it injects faults, so each command has a FaultKind. To receive a command, make
+  // System::survives() return true for that FaultKind.
 
   // Tells this node, which is the leader, to hand leadership over to the node `to`. Used for faults
   // of kind TRANSFER.
@@ -171,10 +173,9 @@ class System {
   // such faults. The default is true for network faults, crashes, pauses, clock jumps and slow
   // disks. It is false for disk errors, damaged files and commands of an administrator.
   virtual bool survives(FaultKind kind) const;
-  // Return true if the system makes progress only while all its nodes are running. The simulator
-  // tests for progress at the end of each run:
-  // - If you return true, it restarts all nodes for this test.
-  // - If you return false, half of the runs do the test with a minority of the nodes stopped.
+  // Returns true if the system makes progress only while all its nodes are running. At the end of
+  // each run, the simulator tests for progress. If the result is true, all nodes are running during
+  // this test. If the result is false, a minority of the nodes is stopped in half of the runs.
   virtual bool needs_all_nodes() const { return false; }
   // Changes the parameters that the simulator has chosen for a run. For example, a system that uses
   // TCP can switch off duplicated messages. Scenarios and `--set` can override these changes.
@@ -186,13 +187,13 @@ using MakeSystem = std::function<std::unique_ptr<System>()>;
 // Chooses which system the simulator tests from now on, in place of Tally. `make` creates that
 // system. Pass null to test Tally again.
 void set_system(MakeSystem make);
-// Returns true if set_system() has told the simulator to test another replicated system instead of
+// Returns true if the simulator tests your own system (see set_system()), and false if it tests
 // Tally.
 bool has_own_system();
-// Returns the System that a run with `params` must test. The result is:
-// - the one that set_system() has chosen, if there is one;
-// - otherwise, an adapter for Tally if the run has several Raft groups;
-// - otherwise null, because Tally with one group needs no adapter.
+// Creates the adapter through which the simulator runs the system under test. The result is:
+// - your own adapter, if you have called set_system();
+// - otherwise, an adapter for Tally if `params` asks for several Raft groups;
+// - otherwise null, because the simulator runs Tally with one group directly, without an adapter.
 std::unique_ptr<System> make_system(const Params& params);
 
 }  // namespace tally::sim

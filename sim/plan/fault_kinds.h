@@ -46,8 +46,8 @@ struct FaultTraits {
   // The minimum number of nodes in the cluster. If there are fewer nodes, this kind of fault has no
   // effect.
   int64_t nodes_min = 1;
-  // The names of the fields in the message Fault that this kind can use, separated by spaces.
-  // Fields that every kind can use, such as `trigger`, are not listed.
+  // The fields of the protobuf message Fault that apply to this kind of fault, as names separated
+  // by spaces. Fields that apply to all kinds, such as `trigger`, are not listed.
   std::string_view fields = {};
   // True if this kind of fault always has an effect, no matter what the nodes do. Each random run
   // gets at least one such fault, so that it is sure to test something.
@@ -61,8 +61,9 @@ struct FaultTraits {
   // True if the fault does not act when it begins, but waits for a certain disk call or message. If
   // no such call or message comes, the fault has no effect.
   bool waits_for_call = false;
-  // True if the fault takes no time, like a clock jump. Such a fault has a duration only if
-  // Fault::period_ms makes it repeat.
+  // True if the fault is a single, instant action, like a clock jump. Fault::period_ms can make the
+  // action repeat. Only then does the fault have a duration, which says how long the repeating
+  // lasts.
   bool at_once = false;
 };
 

@@ -107,8 +107,8 @@ void draw_disk(const Swarm& swarm, int64_t election_ms, Params::Disk& disk) {
 }
 
 void draw_clock(const Swarm& swarm, Params::Clock& clock) {
-  // With the largest offset, a clock shows a number of milliseconds that does not fit into 32 bits.
-  // This finds code that stores times in variables that are too small.
+  // The last choice below makes a clock's time in milliseconds too large for 32 bits. Code that
+  // stores times in 32-bit variables then overflows, so that the simulator can find the bug.
   clock.set_offset_ms_max(swarm.one_of("clock.offset_ms_max", {0, 1000, 100000000, 3000000000000}));
   clock.set_rate_ppm_max(swarm.one_of("clock.rate_ppm_max", {0, 100, 10000, 200000}));
 }
@@ -133,10 +133,9 @@ void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& wo
                                   swarm.one_of("workload.session_timeout_ms", {3, 20, 1000}));
   workload.set_session_idle_ms(swarm.one_of(
       "workload.session_idle_ms", {workload.session_timeout_ms() / 2, 100'000'000, 100'000'000}));
-  // Some runs have a tight limit on open sessions: twice the number of clients. This needs a short
-  // session timeout. A client that repeats its request for a session can get an extra session,
-  // which it never uses. With a long timeout, such unused sessions would soon leave no room for new
-  // ones.
+  // Some runs allow only two open sessions per client, but only if the session timeout is short.
+  // The reason is that a client that repeats its request for a session can get an extra session,
+  // which it never uses. With a long timeout, these unused sessions would soon fill all places.
   const int64_t few =
       workload.session_timeout_ms() <= 20 * election_ms ? 2 * workload.clients() : 1000;
   workload.set_sessions_max(swarm.one_of("workload.sessions_max", {few, 1000, 1000}));
@@ -206,12 +205,12 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
     reflection->SetInt64(&faults, field, drawn ? swarm.one_of(path, {0, 1, 1, 4}) : 0);
   }
   faults.set_damage_majority(0);
-  // A fault begins either at a random time, or when something happens in a node, such as its
-  // election. Choose the percentage of faults of the second kind. In half of the runs, it is 0.
+  // Choose the percentage of faults that are triggered by an event in a node, such as its election.
+  // The other faults begin at random times. In half of the runs, the percentage is 0.
   faults.set_aimed_percent(swarm.one_of("faults.aimed_percent", {0, 0, 40, 80}));
-  // A fault's weight says how often it is chosen. The random weights above could all be 0, so that
-  // no network fault would occur, for example, although `network` is true. To prevent this, add 1
-  // to the weight of one simple fault in each enabled category.
+  // A fault's weight says how often it is chosen. By chance, the loop above may give the weight 0
+  // to all faults of an enabled category, such as all network faults. The run would then have no
+  // such fault. To prevent this, add 1 to the weight of one simple fault in each enabled category.
   if (network) faults.set_partition(faults.partition() + 1);
   if (process) faults.set_crash(faults.crash() + 1);
   if (slow) faults.set_slow_disk(faults.slow_disk() + 1);
@@ -241,10 +240,13 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
     faults.set_aimed_percent(100);
     return;
   }
-  // The theme kLateFollowers aims at a rare situation: a node that was down gets a snapshot from
-  // one leader, and then log entries from the next leader. For this, the first leader must have
-  // deleted its old entries, while the second still has them. So turn off automatic snapshots, and
-  // let TAKE_SNAPSHOT faults make only some nodes delete their entries.
+  // The other theme, kLateFollowers, creates this rare situation:
+  // 1. A node restarts and needs old log entries. The leader has deleted them, and sends a
+  //    snapshot.
+  // 2. Another node becomes leader. It still has the old entries, and sends those instead.
+  //
+  // This can happen only if some nodes have deleted their old entries and others have not. So turn
+  // off automatic snapshots, and let TAKE_SNAPSHOT faults make individual nodes take one.
   faults.set_crash(1);
   faults.set_take_snapshot(1);
   faults.set_transfer(1);
@@ -342,9 +344,9 @@ Params draw_params(uint64_t seed) {
       entry_capacity(params) / 3, 20, swarm.one_of("workload.think_us_max", {400, 1000, 2500}));
   const int64_t lanes = workload.clients() * workload.pipeline();
   workload.set_think_us_max(2 * params.duration_ms() * 1000 * lanes / operations);
-  // Make the clients wait long enough before they repeat a request. The timeout must give the
-  // cluster time to commit all requests that can be in flight at once (`lanes`). Otherwise,
-  // repeated requests would arrive faster than the cluster can commit them.
+  // Make the clients wait long enough before they repeat a request. The cluster needs time to
+  // commit all requests that can be in flight at once. With a shorter timeout, repeated requests
+  // would arrive faster than the cluster can commit them.
   workload.set_attempt_timeout_ms(
       std::max(workload.attempt_timeout_ms(),
                params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));

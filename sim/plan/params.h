@@ -23,10 +23,9 @@ Params calm_params();
 // change the values of the others.
 Params draw_params(uint64_t seed);
 
-// Makes snapshots less frequent if `params` splits them into tiny pieces. Call this for every state
-// machine other than the one for counters, because the others have larger snapshots. Frequent large
-// snapshots in tiny pieces could take so many simulator events that a healthy run would be reported
-// as a hang.
+// Makes snapshots less frequent if `params` sends them in tiny pieces. Every piece costs simulator
+// events, and a run with too many events is reported as a hang, even if it is healthy. Call this
+// for every state machine except the counters, because the others have larger snapshots.
 void fit_to_larger_state(Params& params);
 
 // Sets one parameter. `assignment` contains its path and its value, such as

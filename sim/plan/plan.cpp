@@ -37,14 +37,14 @@ enum class Aspect : uint64_t {
   kAtWorst,
 };
 
-// Identifies the random number with which draw_healed() decides whether all nodes, or only a
-// majority, are brought back at the end of a run. The value is arbitrary. It must only differ from
-// 0, 1, 2 and so on, which identify the random numbers for the individual nodes.
+// draw_healed() computes each of its random numbers by hashing the seed with a key. The keys 0, 1,
+// 2 and so on belong to the nodes. This key is for one more decision: whether all nodes or only a
+// majority are brought back at the end of a run. Any otherwise unused value would do.
 constexpr int64_t kAllHealedKey = 1000;
 
-// Makes the random choices for the faults of a run. The methods take the number of a fault in their
-// parameter `entry`. They compute each choice from this number and the seed, so no fault depends on
-// the others.
+// Makes the random choices for the faults of a run. In each method, `entry` says which fault the
+// choice is for: 1 for the first fault, 2 for the second, and so on. A choice is computed from
+// `entry` and the seed, so no fault depends on the others.
 class Drawer {
  public:
   Drawer(uint64_t seed, const Params& params) : seed_(seed), params_(params) {}
@@ -75,8 +75,8 @@ class Drawer {
     return PARTITION;
   }
 
-  // Returns a random value for Fault::period_ms. Some faults simulate an administrator who asks the
-  // nodes for something, such as a change of the members. The request is repeated at this interval.
+  // Some faults simulate an administrator who repeats a request, for example to change the members.
+  // Returns a random time between two repetitions, for use as Fault::period_ms.
   int64_t period_ms(uint64_t entry) const {
     return between(entry, Aspect::kPeriod, params_.raft().heartbeat_ms(),
                    2 * params_.raft().election_timeout_ms());
@@ -175,7 +175,8 @@ void fill(const Drawer& drawer, uint64_t entry, const Params& params, Fault& fau
     case TAKE_SNAPSHOT: drawer.target_one(entry, fault); break;
     case TRANSFER:
       // A TRANSFER fault asks the leader to hand leadership over to another node. Two thirds of
-      // these faults ask once. The others ask repeatedly, and name several nodes in turn.
+      // these faults ask once. The others ask repeatedly, and take turns among several nodes as the
+      // proposed new leader.
       if (drawer.between(entry, Aspect::kAmount, 1, 3) > 1) {
         drawer.target_one(entry, fault);
       } else {
@@ -270,9 +271,9 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   }
   const auto possible_count = static_cast<int64_t>(NoteKind::impossible_term);
   auto kind = static_cast<NoteKind>(drawer.between(entry, Aspect::kNote, 0, possible_count - 1));
-  // This fault is triggered by an event. If the run has spare nodes that can join the cluster, then
-  // in one case out of three, choose the beginning or end of a membership change as that event.
-  // These moments are important to test, but the random choice above rarely picks them.
+  // The line above has chosen a random event to start the fault. It rarely picks the beginning or
+  // end of a membership change, although these moments are important to test. So if extra nodes can
+  // join the cluster in this run, use one of these two events in a third of the cases.
   if (params.spares() > 0 && drawer.between(entry, Aspect::kAtChange, 1, 3) == 1) {
     const bool begins = drawer.between(entry, Aspect::kNote, 0, 1) == 0;
     kind = begins ? NoteKind::members_change_begun : NoteKind::members_changed;
@@ -282,8 +283,8 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   note.set_count(kCounts[drawer.between(entry, Aspect::kNoteCount, 0, std::ssize(kCounts) - 1)]);
   const int64_t node = drawer.between(entry, Aspect::kNoteNode, -params.nodes(), params.nodes());
   if (node > 0) note.set_node(node);
-  // The fault waits until some node reports a certain event. In half of the cases, make that node
-  // the target of the fault.
+  // In half of the cases, make the fault hit the node whose event has started it (the role
+  // SUBJECT). First check that this fault can take an arbitrary single node as its target.
   const bool takes_turns = fault.kind() == TRANSFER && fault.has_period_ms();
   const bool any_target = fault.target_size() > 0 && fault.kind() != ISOLATE_LEADER &&
                           fault.kind() != BRIDGE && fault.kind() != CHANGE_MEMBERS && !takes_turns;
@@ -334,8 +335,8 @@ bool is_certain(const Fault& fault, const Params& params) {
   if (fault.kind() == BRIDGE) {
     return fault.peer_size() > 0 && fault.peer_size() < params.nodes() - 1;
   }
-  // A fault that damages a disk does nothing if the disk is still empty. So it is sure to have an
-  // effect only if it also crashes the node.
+  // Damaging an empty disk has no effect, and the target's disk may still be empty. But if the
+  // fault also crashes the node, then at least the crash is sure to happen.
   if (traits.damages) return takes_down(fault);
   return traits.certain;
 }
@@ -360,14 +361,15 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   const auto bits = [&](int64_t key) {
     return draw(seed, static_cast<uint64_t>(Stream::kPhase), static_cast<uint64_t>(key));
   };
-  // Choose the nodes that the simulator will heal at the end of the run: put all nodes in a random
-  // order, and take the first `count`.
+  // At the end of the run, the simulator heals (restarts and reconnects) some or all nodes, to test
+  // that a majority is enough to recover. To choose them, put all nodes in a random order, and take
+  // the first `count`.
   std::vector<std::pair<uint64_t, int64_t>> drawn;
   for (int64_t node = 1; node <= params.nodes(); ++node) drawn.emplace_back(bits(node - 1), node);
   std::sort(drawn.begin(), drawn.end());
-  // In half of the runs, the simulator heals all nodes at the end. In the other half, it heals just
-  // enough for a majority, such as 3 of 5. If spare nodes may join the group during the run, it
-  // always heals all nodes, because it cannot know in advance which will be members at the end.
+  // Choose all nodes in half of the runs, and otherwise a bare majority, such as 3 of 5. Exception:
+  // if extra nodes (spares) may join the group during the run, always choose all nodes, because the
+  // final members are not known yet.
   const bool all = bits(kAllHealedKey) % 2 == 0 || params.spares() > 0;
   const size_t count = all ? drawn.size() : drawn.size() / 2 + 1;
   std::vector<int64_t> healed;
@@ -430,9 +432,9 @@ std::optional<NoteKind> note_named(std::string_view name) {
 bool has_end(const Fault& fault) {
   const FaultTraits& traits = traits_of(fault.kind());
   // Two kinds of faults take only an instant, and so have no duration:
-  // - A single action, such as a clock jump.
-  // - Damage to a disk without `restart`. (With `restart`, the damage also crashes the node, and
-  //   the duration says how long the node stays down.)
+  // - An action such as a clock jump, unless it is repeated every `period_ms`.
+  // - Damaging a disk, unless the fault also crashes the node (`restart` is true). In that case,
+  //   the duration says how long the node stays down.
   if ((traits.at_once && !fault.has_period_ms()) ||
       (has_field(fault.kind(), "restart") && !fault.restart())) {
     return false;

@@ -13,8 +13,9 @@
 
 namespace tally::sim {
 
-// The largest random value for Fault::place, which selects the byte to damage. It is larger than
-// the number of bytes on any simulated disk, so every byte can be selected.
+// The largest random value for Fault::place. A fault that damages a disk hits the byte at `place`
+// modulo the size of the data. This limit exceeds the size of any simulated disk, so every byte can
+// be hit.
 inline constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
 
 // Chooses the faults of a run at random. All of them begin before Params::duration_ms is over. The
@@ -22,15 +23,16 @@ inline constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
 // numbers, so removing one fault from the plan does not change the others.
 std::vector<Fault> draw_plan(uint64_t seed, const Params& params);
 
-// Returns true if the fault is sure to have an effect, whatever the nodes do. For example, a crash
-// of n2 at a fixed time is sure to happen. A fault that waits for a condition is not, because the
-// condition may never become true. The function assumes that no earlier fault has stopped the
-// target.
+// Returns true if the fault is sure to have an effect, whatever the nodes do. For example, the
+// result is true for a crash of n2 at a fixed time. It is false for a fault that waits for a
+// condition, because the condition may never become true. The function ignores other faults: it
+// does not notice if an earlier fault has already crashed n2.
 bool is_certain(const Fault& fault, const Params& params);
 
-// Makes sure that at least one fault in the plan will have an effect, so that the run tests
-// something. If no fault is sure to have one (see is_certain()), replaces the last fault with the
-// crash of a node. It does this even if the parameters allow no crashes. An empty plan stays empty.
+// Makes sure that the run tests something. A fault can remain without effect, for example if it
+// waits for an event that never happens. So if is_certain() is false for every fault in the plan,
+// this function replaces the last fault with the crash of a node. It does this even if the
+// parameters allow no crashes. An empty plan stays empty.
 void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
 // The limit for the start times and durations of faults, in milliseconds (about 11 days). This is
@@ -46,22 +48,24 @@ inline constexpr FaultKind kLastDrawnKind = FALSE_ALARM;
 // REQUIRES: repeat_error(fault) is empty.
 std::vector<Fault> without_repeats(const Fault& fault);
 
-// Chooses a follower for each target with the role RANDOM_FOLLOWER, and stores the choice in
-// Target::pick. This is done in advance, so that no random choices are needed during the run. The
-// choice depends on the seed and the fault's id. A target that already has a `pick` keeps it.
+// A fault can be aimed at "a random follower" (RANDOM_FOLLOWER) instead of a particular node. This
+// function chooses the follower in advance, so that no random choices are needed during the run. It
+// computes the choice from the seed and the fault's id, and stores it in Target::pick, unless that
+// field is already set.
 void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
-// Chooses at random which nodes the simulator heals at the end of a run, to test whether they
-// recover. Returns their ids in ascending order.
+// At the end of a run, the simulator heals (restarts and reconnects) some nodes, and tests that
+// they make progress again. This function chooses these nodes at random, and returns their ids in
+// ascending order.
 //
 // In half of the runs it chooses all nodes, and in the other half just enough for a quorum. If the
 // members can change during the run, it always chooses all nodes, because nobody knows in advance
 // which of them will form a quorum.
 std::vector<int64_t> draw_healed(uint64_t seed, const Params& params);
 
-// An error in a fault of the plan. `text` is the error message, or empty if there is no error.
-// `field` is the path of the wrong field, such as "trigger.at_ms" or "target[1].node". It is empty
-// if the error concerns the whole fault.
+// Says why the description of a fault is invalid. `text` is the error message, or empty if the
+// description is valid. `field` is the path of the wrong field, such as "trigger.at_ms" or
+// "target[1].node". It is empty if no single field is to blame.
 struct PlanError {
   std::string text;
   std::string field;
@@ -83,9 +87,9 @@ bool takes_down(const Fault& fault);
 // successor, and leaves the choice to the leader.
 bool lets_leader_choose(const Fault& transfer);
 // Returns true if the fault lasts for a set duration and then ends. Returns false in two cases:
-// - The fault is over at once, as damage to a disk is.
-// - No duration is given, so the fault lasts until the simulator heals the nodes at the end of
-//   the run.
+// - The fault is a single action, such as flipping a bit on a disk.
+// - No duration is given, so the fault lasts until the simulator stops all faults at the end of the
+//   run.
 bool has_end(const Fault& fault);
 
 // Converts the name of an event that nodes report, such as "became_leader", into its NoteKind.

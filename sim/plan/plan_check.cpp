@@ -123,7 +123,8 @@ bool overlap(Role a, Role b) {
   const auto has_leader = [](Role role) {
     return role == LEADER || role == LEADER_MAJORITY || role == LEADER_MINORITY;
   };
-  // A fault may name RANDOM_FOLLOWER twice, because the two can be different followers.
+  // Equal roles select the same nodes. RANDOM_FOLLOWER is the exception, because two random choices
+  // can give different followers.
   return (a == b && a != RANDOM_FOLLOWER) || (has_leader(a) && has_leader(b));
 }
 
@@ -149,8 +150,8 @@ PlanError role_error(const Fault& fault, const std::string& field, Role role,
 bool leaves_nobody(const Fault& fault, const std::set<int64_t>& nodes, const Params& params) {
   const FaultKind kind = fault.kind();
   const FaultScope scope = traits_of(kind).scope;
-  // True if this kind of fault acts on the links between its targets and all other nodes by
-  // default. A fault can override the default by listing particular nodes in `peer`.
+  // Some kinds of faults act on the network links between their targets and the nodes in `peer`.
+  // This is true if, for this kind, an empty `peer` means "all other nodes".
   const bool from_the_rest = (scope == FaultScope::kCut || scope == FaultScope::kLink) &&
                              has_field(kind, "peer") && kind != BRIDGE;
   return from_the_rest && fault.peer_size() == 0 && !fault.clients() && params.nodes() > 1 &&

@@ -1,5 +1,6 @@
-// Describes the faults, the disturbed messages and the operations of a run in words. The texts are
-// used in traces, and in the scenario files that `tallysim shrink` writes.
+// Produces English descriptions of faults, of client operations, and of messages that the network
+// loses, delays, repeats or corrupts. The texts are used in traces, and in the scenario files that
+// `tallysim shrink` writes.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -91,8 +92,8 @@ std::string messages_text(const Fault& fault) {
   }
 }
 
-// Returns a text such as ", not above 100", to be appended to the description of an increment. The
-// text gives the increment's bounds, and says if the client sends it in a special way.
+// Returns the text to append to the description of an increment. The text gives the increment's
+// bounds, such as ", not above 100", and any unusual way of sending it, such as ", with a key".
 std::string details_text(const ClientOperation& operation) {
   std::string text;
   if (operation.has_lower()) text += fmt::format(", not below {}", operation.lower());

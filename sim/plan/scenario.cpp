@@ -339,8 +339,9 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
                              ScenarioPart* culprit) {
   Scenario plain = scenario;
   plain.clear_varied();
-  // Check the scenario twice, without and with the user's --set options. The first check is needed
-  // because vary() reads the parameters in the file, even those that --set replaces.
+  // Check the scenario twice: first as it is written, then with the user's --set options. A --set
+  // option could hide an invalid value in the file. The first check finds such a value before the
+  // call to vary() below computes with it.
   std::string error = make_run_spec(plain, seed, {}, spec, culprit);
   if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;
@@ -369,9 +370,10 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   if (scenario.varied() && !varies_all) {
     return make_varied_spec(scenario, seed, assignments, spec, culprit);
   }
-  // If the user has named no scenario, some seeds give a variation of a file in scenarios/ (see
-  // sim/plan/variations.h). With like:all, every seed does. The run is fully random instead if the
-  // variation conflicts with the --set options, or if the system is not a single Tally group.
+  // Base the run on a file in scenarios/, with small random changes (see sim/plan/variations.h).
+  // This applies to every seed with `--scenario like:all`, and to some seeds if the user has named
+  // no scenario. Fall back to a fully random run if the changed scenario conflicts with the --set
+  // options, or if the simulated system is not a single Tally group.
   if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
     if (make_run_spec(variation, seed, assignments, spec).empty() &&
@@ -396,9 +398,9 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   Params base = scenario.swarm() ? draw_params(seed) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;
-  // The parameters in `base` were chosen for Tally's counters. If the run tests something else,
-  // adjust them. This must not override the values from the scenario and from --set, so apply those
-  // once more afterwards.
+  // The parameters in `base` suit Tally with counters as its state machine. Adapt `base` if the run
+  // tests another system or another state machine. Then combine the parameters again, so that the
+  // scenario and the --set options still override `base`.
   const std::unique_ptr<System> system = make_system(spec.params);
   if (system != nullptr) fit_params(*system, base);
   if (!has_counters(spec.params)) fit_to_larger_state(base);
@@ -419,9 +421,9 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   spec.plan = draw_plan(seed, spec.params);
   make_certain(seed, spec.params, spec.plan);
   if (system != nullptr) fit_plan(*system, spec.plan);
-  // Error messages name a fault by its position in the scenario file. For the fault spec.plan[i],
-  // this position is places[i]. It can differ from i, because spec.plan begins with randomly
-  // generated faults, and lists a repeated fault once for each repetition.
+  // places[i] says which fault of the scenario file spec.plan[i] came from. Error messages need
+  // this to point into the file. The two lists are numbered differently, because spec.plan begins
+  // with randomly generated faults, and lists a repeated fault once for each repetition.
   std::vector<int> places(spec.plan.size(), 0);
   PlanError wrong;
   for (int place = 0; place < scenario.fault_size(); ++place) {
@@ -473,7 +475,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 std::string place_of(const ScenarioPart& part, const TextPlaces& places) {
   if (part.field.empty()) return {};
   // Find the line and column of the wrong field. If the field is missing from the text, point to
-  // the block that should contain it. For example, use `trigger` instead of `trigger.at_ms`.
+  // the block that should contain it. For example, if `trigger.at_ms` is missing, the result points
+  // to `trigger`.
   for (std::string path = part.path; !path.empty();) {
     const std::string place =
         places.of(fmt::format("{}[{}].{}", part.field, std::max(0, part.index), path));

@@ -18,11 +18,11 @@ namespace tally::sim {
 
 // Identifies the part of a scenario that contains an error.
 struct ScenarioPart {
-  // A field of Scenario, such as "fault". Empty if the error is not in the scenario itself, but for
-  // example in a --set option.
+  // The name of the Scenario field that contains the error, such as "fault". Empty if the error is
+  // outside the scenario, for example in a --set option.
   std::string field;
-  // If `field` is a list: the position of the element that contains the error, counted from 0. For
-  // example, 2 means the scenario's third fault. -1 if `field` is not a list.
+  // If the error is in a list, this is the index of the wrong element, counted from 0. For example,
+  // `field` "fault" with `index` 2 means the third fault. -1 if the error is not in a list.
   int index = -1;
   // The exact place of the error within `field`. For example, if a fault has a wrong start time,
   // `field` is "fault" and `path` is "trigger.at_ms". See TextPlaces::of().
@@ -36,7 +36,8 @@ std::string parse_scenario(std::string_view text, std::string_view name, Scenari
                            TextPlaces* places = nullptr);
 
 // Fills `spec` with everything that the simulator needs for one run of `scenario` with `seed`, such
-// as the parameters and the faults. If the user has given no scenario file, pass swarm_scenario().
+// as the parameters and the faults. For a random run without a scenario file, pass the result of
+// swarm_scenario(), which leaves all choices to the seed.
 //
 // `assignments` contains the user's --set options, such as "nodes=5". They override parameters of
 // the scenario.
@@ -53,23 +54,27 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 std::string place_of(const ScenarioPart& part, const TextPlaces& places);
 
 // Returns the scenario for a run that is started with only a seed: all parameters and faults are
-// chosen at random. For some seeds, make_run_spec() replaces it with a random variation of a file
-// in scenarios/ (see sim/plan/variations.h).
+// chosen at random.
+//
+// For some seeds, make_run_spec() does not use this scenario, but takes a file from scenarios/ and
+// changes that file's scenario a little (see sim/plan/variations.h).
 Scenario swarm_scenario();
-// Returns the scenario for `--scenario like:all`. With it, each seed chooses one of the files in
-// scenarios/, and runs a variation of this file.
+// Returns the scenario for the option `--scenario like:all`, which means "runs that are like any of
+// the scenario files". Each such run takes a random file from scenarios/, and makes small random
+// changes to its times, parameters and faults.
 Scenario all_variations();
 
 // Compares the result of a run with what the scenario expects, and changes the verdict accordingly:
-// - If the scenario expects a violation and this violation has happened, the verdict is ok, and
-//   RunResult::reason describes the violation.
-// - If an expectation is not met, the run fails. RunResult::violation then gives "expectation" as
-//   the name of the failed check, and says what was different.
+// - If the scenario expects a certain check to fail, and that check has failed, the verdict becomes
+//   ok. RunResult::reason then describes the expected failure.
+// - If an expectation is not met, the run fails. RunResult::violation then says what was different,
+//   and its field `oracle` contains the text "expectation".
 void apply_expectations(const Scenario& scenario, RunResult& result);
 
 // Returns a scenario that repeats this run. It lists all parameters and all faults. It also lists
-// the nodes that must work again in the last phase of the run, when the faults are over. Other
-// choices, such as the delays of messages, still come from the seed, which the scenario includes.
+// the nodes that the simulator restarts and reconnects after the faults, to test their recovery.
+// Other choices, such as the delays of messages, still come from the seed, which the scenario
+// includes.
 Scenario spelled_out(const RunSpec& spec);
 // Converts the scenario to text that parse_scenario() can read.
 std::string scenario_text(const Scenario& scenario);

@@ -14,56 +14,57 @@
 namespace tally::sim {
 
 enum class Stream : uint64_t {
-  // The random numbers that choose the parameters of a run. Each parameter gets its own number,
-  // which is derived from its name, such as "raft.heartbeat_ms".
+  // The stream of random numbers for choosing the parameters of a run. A parameter's value is
+  // computed from the seed and the parameter's name, such as "raft.heartbeat_ms".
   kParam = 1,
-  // The random numbers that choose the faults of a run. Each fault gets a separate number for each
+  // The stream for choosing the faults of a run. Each fault gets a separate random number for each
   // of its properties, such as its kind and its duration.
   kPlan = 2,
-  // The random numbers that decide how long a message takes, and whether it is lost, duplicated or
-  // corrupted. Every such decision has its own random number (see NetworkAspect).
+  // The stream of random numbers for the network. It decides how long each message takes, and
+  // whether the message is lost, duplicated or corrupted. NetworkAspect lists these decisions.
   kNetwork = 3,
-  // The random numbers that decide how long a disk call takes, and which unsynced writes survive a
-  // crash. Every such decision has its own random number (see DiskAspect).
+  // The stream of random numbers for the disks. It decides how long a disk call takes, and which
+  // unsynced writes survive a crash. DiskAspect lists these decisions.
   kDisk = 4,
-  // The random numbers that choose what the clients do, such as whether an operation is a read or
-  // an increment. Every such choice has its own random number.
+  // The stream of random numbers for the clients. It decides, for example, whether a client's next
+  // operation is a read or an increment.
   kWorkload = 5,
-  // The random numbers that make the clocks inexact. Each node gets two: one for the offset of its
-  // clock, and one for its speed.
+  // The stream that makes the clocks inexact. Each node gets two random numbers: one for the offset
+  // of its clock, and one for its speed.
   kClock = 6,
-  // The random numbers that decide how long a node waits to collect more input, which it then
-  // handles in one step. A new number is used for each such wait.
+  // The stream of random numbers for batching. When input arrives, a node waits for a random time,
+  // so that it can handle several inputs together.
   kGrouping = 7,
-  // The random numbers behind the election timeouts. Each node gets one number, and uses it as the
-  // seed from which it computes its timeouts.
+  // The stream for election timeouts. Each node gets one random number, and uses it as the seed
+  // from which it computes its timeouts.
   kElection = 8,
-  // The random numbers that serve as the ids of data directories. A node gets a new id whenever it
-  // loses its directory, so that the other nodes can notice the loss.
+  // The stream for the random ids of data directories. A node gets a new id whenever it loses its
+  // directory, so that the other nodes can notice the loss.
   kIdentity = 9,
-  // The random number that a node gets each time that it starts. The node builds ids from it, for
-  // example for forwarded requests, so that it does not reuse an id from before the restart.
+  // The stream that gives a node a random number each time it starts. The node builds ids from this
+  // number, for example for forwarded requests, so that it reuses no id from before the restart.
   kIncarnation = 10,
-  // The random numbers that choose which nodes the simulator heals at the end of the run. Some runs
-  // heal only a quorum, to test that this is enough. Each node gets one number (see draw_healed()).
+  // The stream of random numbers for choosing which nodes the simulator restarts and reconnects at
+  // the end of a run (see draw_healed()). Some runs bring back only a quorum, to test that this is
+  // enough.
   kPhase = 11,
-  // The random numbers that decide whether a client notices immediately that a node has crashed.
-  // Each client gets its own number for each crash of each node.
+  // The stream of random numbers that decides whether a client notices a node's crash immediately.
+  // This is decided separately for each client and each crash.
   kCrash = 12,
-  // The random numbers that decide whether the run is based on a scenario file, and if so, how it
-  // differs from that file (see sim/plan/variations.h). Each decision uses a separate random
-  // number.
+  // The stream of random numbers that decides whether the run is based on a scenario file, and if
+  // so, how the run differs from that file (see sim/plan/variations.h).
   kVariation = 13,
-  // The random numbers that choose the priorities of the nodes. A leader hands leadership over to a
-  // node with a higher priority. Each node gets a new number whenever the priorities change.
+  // The stream of random numbers for the priorities of the nodes, which are chosen again at regular
+  // intervals. A leader hands leadership over to a node with a higher priority.
   kPriority = 14,
-  // The random numbers that choose a node's limits, such as the maximum number of open sessions.
-  // The limits are chosen again at regular intervals.
+  // The stream for choosing a node's limits, such as the maximum number of open sessions. The
+  // limits are chosen again at regular intervals.
   kLimits = 15,
 };
 
 // The random decisions that the network makes about a message, such as its latency and whether it
-// is lost. Passing one of these values to draw() gives each decision its own random number.
+// is lost. The simulator computes each random number as a hash, and includes one of these values in
+// the hash. So the decisions about one message are independent of each other.
 enum class NetworkAspect : uint64_t {
   kLatency = 1,
   kTail,

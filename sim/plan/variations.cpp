@@ -15,13 +15,13 @@
 namespace tally::sim {
 namespace {
 
-// With the value 4, one seed in four produces a variation: a run that follows a scenario file with
-// small random changes (see variations.h). The other seeds produce fully random runs.
+// Most seeds produce a fully random run. But one seed in kSeedsPerVariation produces a variation: a
+// run that follows a scenario file with small random changes (see variations.h).
 constexpr uint64_t kSeedsPerVariation = 4;
 
-// The random choices that turn a scenario file into a slightly different run, such as which file is
-// used and how its times change. The enumerator is hashed together with the seed, so that each
-// choice gets its own random number.
+// Names the random decisions that are needed to build a variation, such as which scenario file to
+// start from and how to change its times. A decision's random number is a hash of the seed and the
+// decision's enumerator, so the decisions are independent.
 enum class Aspect : uint64_t {
   kIsVariation,
   kWhich,
@@ -58,8 +58,8 @@ class VariationDrawer {
 
  private:
   const uint64_t seed_;
-  // How many times changed() was called. This number is passed to draw(), so that each call gets
-  // its own random number.
+  // Counts the calls to changed(). Each random number is a hash of the seed and this count. Without
+  // the count, every call would get the same random number.
   uint64_t times_ = 0;
 };
 
@@ -71,9 +71,9 @@ void change_times(VariationDrawer& drawer, Fault& fault) {
   if (fault.by_ms() > 1) fault.set_by_ms(drawer.changed(fault.by_ms()));
 }
 
-// Lets the clients of `params` behave like those of the random run `drawn`: they use idempotency
-// keys, resume sessions, let sessions expire, and so on. Their number and speed do not change,
-// because a scenario's faults may depend on these.
+// Copies the settings for the clients' behaviour from the random parameters `drawn` to `params`:
+// how often clients use idempotency keys, resume sessions, and so on. The number of clients and
+// their speed are not copied, because a scenario's faults may depend on them.
 void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params) {
   const Params::Workload& from = drawn.workload();
   Params::Workload& to = *params.mutable_workload();
@@ -92,9 +92,10 @@ void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params
   to.set_unreached_percent(from.unreached_percent());
 }
 
-// Returns the values for the parameters that `scenario` does not set. Most are the defaults. In
-// half of the runs, the clients have random habits. Independently of this, in half of the runs, the
-// sizes of messages, log entries and disk writes are random.
+// Returns the values for the parameters that `scenario` does not set. Most are the defaults. Two
+// groups of parameters each have a 50% chance of getting random values instead:
+// - how the clients use sessions, keys and retries, and
+// - the sizes of messages, log entries and disk writes.
 Params open_params(const VariationDrawer& drawer, const Params& drawn, const Scenario& scenario) {
   Params params = calm_params();
   const Params::Raft& given = scenario.params().raft();
@@ -112,9 +113,9 @@ Params open_params(const VariationDrawer& drawer, const Params& drawn, const Sce
   return params;
 }
 
-// Copies some of the random parameters in `drawn` into the scenario's `params`. For example, some
-// runs get random rates of lost messages, or less exact clocks. Timeouts are never changed, because
-// the timing of the scenario's faults depends on them.
+// `drawn` contains randomly chosen parameters. This function copies a random selection of them into
+// the scenario's `params`, such as the rate of lost messages or the errors of the clocks. It never
+// changes timeouts, because the timing of the scenario's faults depends on them.
 void change_params(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   // Replace the scenario's limit on the number of events. That limit is too low once
   // add_random_faults() has added more faults to the run.
@@ -131,13 +132,14 @@ void change_params(const VariationDrawer& drawer, const Params& drawn, Params& p
   network.set_fifo(drawn.network().fifo());
 }
 
-// The first or the last kCalmTimeouts election timeouts of a run are free of random faults. This
-// gives the cluster time to commit some entries. A run without any commits would test very little.
+// The length of the calm period, as a multiple of the election timeout. This period has no random
+// faults, so the cluster can commit some entries. A run without any commits would test very little.
+// The period is at the start of the run, or at the end if the random faults begin early.
 constexpr int64_t kCalmTimeouts = 15;
 
-// Changes `params` so that the run follows its scenario file up to a random moment, and gets random
-// faults for the next 5 to 40 election timeouts. Then the run ends, even if the scenario has not
-// finished.
+// Changes `params` so that random faults begin at a random moment, in addition to the scenario's
+// own faults. The random faults go on for 5 to 40 election timeouts. Then the run ends (after a
+// calm period, if it needs one), even if the scenario has not finished.
 void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   const int64_t election_ms = params.raft().election_timeout_ms();
   const int64_t middle_ms = drawer.between(Aspect::kMiddle, 0, params.duration_ms() - 1);
@@ -151,8 +153,9 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
     faults.set_change_members(0);
     faults.set_new_disk(0);
   }
-  // Random faults happen during a period of `rest_ms`. Limit the average gap between them to a
-  // quarter of this period. No gap is longer than twice the average, so at least one fault happens.
+  // Random faults happen during a period of `rest_ms`, which must contain at least one fault. So
+  // limit the average gap between faults to rest_ms / 4. A gap is at most twice the average, so the
+  // first fault comes in the first half of the period.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));
@@ -166,8 +169,10 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   params.set_duration_ms(middle_ms + rest_ms + calm_end_ms);
 }
 
-// Shortens a fault of the scenario, so that it does not reach far into the calm period that begins
-// at `calm_from_ms`. For example, a node that the scenario leaves down for ever is started again.
+// The end of the run, from `calm_from_ms` on, should be free of faults, so that the cluster can
+// commit entries. This function shortens a fault of the scenario to end by then. For example, a
+// node that the scenario leaves down for ever is started again. A fault that waits for a condition
+// may end later, but lasts for at most half of kCalmTimeouts.
 void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   Trigger& trigger = *fault.mutable_trigger();
   int64_t length_ms = calm_from_ms - trigger.at_ms();
@@ -196,8 +201,8 @@ Scenario vary(const Scenario& scenario, uint64_t seed) {
   }
   for (Fault& fault : faults) {
     change_times(drawer, fault);
-    // Remove the id that the scenario file gives to this fault, because a random fault that is
-    // added later could get the same id. complete_plan() assigns a new one.
+    // The random faults will get the ids 1, 2, 3 and so on, which could clash with an id from the
+    // scenario file. So remove this fault's id. complete_plan() later assigns an unused one.
     fault.clear_id();
     const int64_t calm_ms = variation.params().faults().calm_end_ms();
     const int64_t end_ms = variation.params().duration_ms() - calm_ms;

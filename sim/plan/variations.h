@@ -14,21 +14,24 @@
 
 namespace tally::sim {
 
-// Returns the texts of all files in scenarios/, sorted by file name. The texts are compiled into
-// the program, so a seed gives the same run wherever the program runs. CMakeLists.txt generates
-// this function.
+// Returns the texts of all files in scenarios/, sorted by file name. Some seeds base their run on
+// one of these texts, and a seed must give the same run on every computer. So the texts are
+// compiled into the program. CMakeLists.txt generates this function.
 std::span<const std::string_view> scenario_texts();
 
-// Returns a copy of `scenario` with small changes and additional faults, which `seed` chooses. The
-// copy has a value for every simulation parameter, even if `scenario` omits it. It lacks the
-// expected results (`expect`), because the changes may lead to other results.
+// Returns a copy of `scenario` with small random changes and additional random faults. All random
+// choices come from `seed`. The copy sets every simulation parameter, even those that `scenario`
+// omits. The copy has no expected results (`expect`), because the changes may lead to other
+// results.
 // REQUIRES: make_run_spec() accepts `scenario`.
 Scenario vary(const Scenario& scenario, uint64_t seed);
 
-// Returns true if the random run with this seed is a variation. That is so for one seed in four.
+// Returns true if the run with this seed is based on a scenario file, instead of being fully
+// random. This is the case for one seed in four.
 bool is_variation(uint64_t seed);
 
-// Chooses a scenario from scenarios/ at random, and returns the result of vary() for it.
+// Chooses a file from scenarios/ at random. Returns its scenario with small random changes and
+// additional random faults (see vary()).
 Scenario draw_variation(uint64_t seed);
 
 }  // namespace tally::sim

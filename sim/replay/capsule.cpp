@@ -142,8 +142,8 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   if (count == 0) return capsule;
   // Checkpoints are hashes of the run so far, taken at regular intervals to compare runs. A long
   // run has too many to save them all, so keep only every second one, or every fourth, and so on.
-  // The stride is a power of two, so that runs with different strides still have checkpoints in
-  // common.
+  // Powers of two keep runs comparable: if one run keeps checkpoints 2, 4, 6, 8 and another keeps 4
+  // and 8, the first has every checkpoint of the second.
   uint64_t stride = 1;
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
@@ -189,9 +189,9 @@ DigestTrail trail_of(const RunResult& result) {
 }
 
 Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
-  // Each run has stored a hash of its events at regular intervals, for example one run every 64
-  // events and the other every 256. Compare them at the longer interval, where both have a hash. If
-  // it is not a multiple of the shorter one, skip this comparison.
+  // Each run has stored a hash of its events at regular intervals. If one run did so every 64
+  // events and the other every 256, then both have a hash every 256 events. So compare the hashes
+  // at the longer interval. Skip this comparison unless the shorter interval divides the longer.
   const uint64_t interval = std::max(a.interval, b.interval);
   const auto at = [interval](const DigestTrail& trail, uint64_t number) {
     return trail.checkpoints[number * (interval / trail.interval) - 1];
@@ -228,10 +228,10 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Part
   if (fingerprint(capsule) == fingerprint(result)) return ReplayOutcome::kReproduced;
   if (result.verdict != RunResult::Verdict::kOk) return ReplayOutcome::kDiverged;
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());
-  // The replay has passed all checks. But if it already differed from the recorded run by the time
-  // of the first fault, it has tested another situation, and does not prove that the failure is
-  // gone. If the recorded run had no faults, `first_fault` is 0, and any passing replay is
-  // accepted.
+  // The replay has passed all checks. This proves that the failure is gone only if the replay
+  // matched the recorded run up to and including the start of the first fault. Otherwise, it has
+  // tested another situation. (If the recorded run had no faults, any passing replay is accepted:
+  // `first_fault` is then 0, and events are numbered from 1.)
   const bool another_run = !parting.same && parting.first <= first_fault;
   return another_run ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
 }

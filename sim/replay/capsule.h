@@ -46,13 +46,13 @@ std::string capsule_text(const Capsule& capsule);
 std::string fingerprint(const Capsule& capsule);
 std::string fingerprint(const RunResult& result);
 
-// Says at which event two runs begin to differ. Events are numbered from 1. If two runs of N events
-// differ only in their final state, the difference is reported at event N + 1.
+// Says at which event two runs begin to differ. Events are numbered from 1. A difference in the
+// final state counts as one more event: after 100 identical events, it is reported as event 101.
 struct Parting {
   bool same = true;  // true if no difference was found
-  // The two runs begin to differ somewhere between the events `first` and `last`, inclusive. If
-  // both runs have recorded a hash for every event up to there, the exact event is known, and
-  // `first` equals `last`.
+  // The first event that differs between the compared runs lies in the range [first, last]. Where
+  // both runs have recorded a hash for every single event, the range is exact: `first` equals
+  // `last`.
   uint64_t first = 0;
   uint64_t last = 0;
 };
@@ -68,7 +68,7 @@ struct DigestTrail {
 };
 // Finds the point at which the runs `a` and `b` begin to differ.
 Parting find_parting(const DigestTrail& a, const DigestTrail& b);
-// These two functions return the hashes that were taken during a run: either a saved run
+// These two functions return the hashes of a run's events. The run is either a saved one
 // (`capsule`), or one that has just ended (`result`). Pass the hashes of two runs to find_parting()
 // to learn where the runs begin to differ.
 DigestTrail trail_of(const Capsule& capsule);
@@ -89,10 +89,11 @@ enum class ReplayOutcome : uint8_t {
   kReproduced,  // the run fails with the same fingerprint, even if its digest differs
   kGone,        // the run is ok, and was identical to the recorded run until the first fault
   // The replay does not show whether the recorded failure is fixed, for one of these reasons:
-  // - It succeeded, but perhaps by luck: it differed from the recorded run even before the first
-  //   fault.
-  // - It failed in another way.
-  // - It tested too little (verdict "vacuous"), or the checker gave up (verdict "undecided").
+  // - The replay succeeded, but it took another course than the recorded run before any fault
+  //   began. So it may never have reached the situation that failed.
+  // - The replay failed in another way.
+  // - The replay tested too little, for example because nothing was committed (verdict "vacuous").
+  // - The checker of the clients' answers gave up (verdict "undecided").
   kDiverged,
 };
 // Compares `result`, which comes from repeating a failed run, with `capsule`, the saved record of

@@ -47,15 +47,15 @@ constexpr Promise kPromises[] = {
     {"check", "the invariants that the code states about itself hold"},
 };
 
-// `oracle` is the name of one of the simulator's checks. Returns true if this check judges the
-// state at the end of a run, and not a single event.
+// Returns true if the check with the name `oracle` looks at how the run ended. Returns false if the
+// check looks at individual events or requests.
 bool is_about_the_end(const std::string& oracle) {
   return oracle == "liveness" || oracle == "convergence" || oracle == "hang";
 }
 
 // Returns the text to search for in the trace to find this operation, such as "get c0". If
-// `any_delta` is true, the text matches every increment of the same counter, whatever its amount.
-// That is useful if the counter has a wrong total, because any increment may have caused it.
+// `any_delta` is true, the text leaves out the amount, and so matches all increments of the
+// counter. Use this to explain a wrong counter value, because any increment could be the cause.
 std::string request_words(const Operation& operation, bool any_delta) {
   if (operation.kind == Operation::Kind::kGet) return "get " + operation.counter;
   const std::string increment = "increment " + operation.counter + " by ";
@@ -74,9 +74,10 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
   return involved;
 }
 
-// For a violation in which a client got a wrong answer: finds the first node that committed the log
-// entry to which the violation refers. Returns that node's state at the moment of the commit.
-// Returns null for other violations, or if the entry was never committed.
+// A violation about a wrong answer to a client can name a log entry, for example a write that a
+// read has missed. This function finds the first node that committed that entry, and returns the
+// node's state at that moment. Returns null for other violations, or if the entry was never
+// committed.
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
   const LogIndex entry = result.violation->entry;
   const std::string& oracle = result.violation->oracle;
@@ -147,9 +148,9 @@ std::vector<Named> named_requests(const RunResult& result, const std::vector<Sto
     Named one{request.words, request.invoke_ns, INT64_MAX};
     if (result.violation->oracle != "exactly-once") {
       one.to_ns = request.return_ns.value_or(INT64_MAX);
-      // Make the request's text unique, because a text such as "get c0" may match several requests
-      // in the trace. Take the longer text from the line in which the client first sends the
-      // request. That text includes the session and the sequence number.
+      // `one.words` is a search text such as "get c0", which may match several requests in the
+      // trace. To make it unique, find the trace line in which the client first sends this request.
+      // Append the rest of that line, which includes the session and the sequence number.
       const std::string client = fmt::format("client {}", request.client);
       for (const Story::Line& line : past) {
         const size_t at = line.text.find(one.words);
@@ -236,8 +237,8 @@ using Deeds = std::map<std::pair<std::string, std::string>, int>;
 // If a node does the same thing again and again, `explain` prints only this many lines about it.
 constexpr int kTold = 2;
 
-// Returns true if a trace line shows nothing new: its node or client has performed each of the
-// line's actions at least twice before. A line has the form "cause -> action; action". Numbers are
+// A trace line has the form "cause -> action; action". Returns true if the line shows nothing new,
+// because the same node or client has already done each of these actions twice or more. Numbers are
 // ignored, so "votes for n2" and "votes for n3" count as the same action.
 bool is_repeat(const Story::Line& line, Deeds& deeds) {
   constexpr std::string_view kArrow = " -> ";
@@ -254,8 +255,9 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
 }
 
 // Returns true if the same line has already been shown twice since the last fault or change of
-// leadership. Lines about the requests that made the run fail are counted separately, so that
-// earlier, harmless lines with the same text cannot hide them.
+// leadership. The caller hides such repeats. But a line about a request that made the run fail must
+// not be hidden just because two harmless requests had the same text. So the lines about failing
+// requests have their own count.
 bool is_exact_repeat(const std::vector<Named>& named, const Story::Line& line, Deeds& deeds) {
   if (is_landmark({}, line)) deeds.clear();
   return ++deeds[{is_named(named, line) ? "involved " + line.who : line.who, line.text}] > kTold;
@@ -288,11 +290,11 @@ std::vector<Story::Line> without_repeats(const std::vector<Story::Line>& lines,
   return kept;
 }
 
-// Decides which trace lines are kept when the explanation of a violation must be shortened. Returns
-// a flag for each of the first `end` lines. The flag is true for:
+// Decides which of the first `end` trace lines to keep when an explanation must be shortened.
+// Element i of the result is true if line i is kept. The kept lines are:
 // - all lines about a request that is involved in the violation, and
-// - the last kLandmarksMax lines about faults, changes of leadership, or the simulator's test of
-//   the nodes at the end of the run.
+// - the last kLandmarksMax lines about faults, changes of leadership, or the final phase of the
+//   run, in which the nodes must recover.
 std::vector<bool> told_landmarks(const std::vector<Named>& named,
                                  const std::vector<Story::Line>& lines, size_t end) {
   constexpr size_t kLandmarksMax = 20;
@@ -305,8 +307,10 @@ std::vector<bool> told_landmarks(const std::vector<Named>& named,
   return told;
 }
 
-// Returns the last `line_count_max` lines, preceded by the most important of the earlier lines. If
-// other lines were left out, a line between these two parts says how many.
+// Shortens `lines`. The result has three parts, in this order:
+// 1. Important early lines, such as faults and elections (see told_landmarks()).
+// 2. A line such as "... 12 lines in between", if any lines were left out.
+// 3. The last `line_count_max` lines.
 // REQUIRES: there are more than `line_count_max` lines.
 std::vector<Story::Line> last_lines(const std::vector<Named>& named,
                                     const std::vector<Story::Line>& lines, size_t line_count_max) {
@@ -375,8 +379,8 @@ std::string in_words(std::string reason, const History& history,
 
 int64_t violation_ns(const RunResult& result, const Story& story) {
   // The check named "witness" replays the log to verify the clients' answers. It runs only after
-  // the simulation has ended, so it does not show when things went wrong. Use the time at which the
-  // offending log entry was committed.
+  // the simulation has ended, so it does not show when things went wrong. For this check, return
+  // the time at which the offending log entry was committed.
   const Story::NodeState* commit = commit_of_entry(result, story);
   if (commit != nullptr && result.violation->oracle == "witness") {
     return commit->at.time_since_epoch().count();

@@ -1,6 +1,6 @@
-// Explains to people why a run failed. The explanation shows the events that led to the violation,
-// beginning with the first fault among them. Then it says what should have been guaranteed, and
-// what happened instead.
+// Explains to people why a run failed, that is, why the nodes violated a rule. The explanation
+// shows the events that led to the violation. It begins at the first injected fault that played a
+// part, such as a crash. Then it says what should have been guaranteed, and what happened instead.
 #pragma once
 
 #include <cstddef>
@@ -20,25 +20,24 @@ namespace tally::sim {
 std::string_view promise_of(const std::string& oracle);
 
 // Returns the time at which the violation in `result` happened, in nanoseconds. This is usually the
-// end of the run, because a run stops at its first violation. Two kinds of violations are found
-// only afterwards, and get an earlier time:
-// - Wrong answers to clients: the time when the last of the affected requests ended.
-// - A wrong log entry: the time when the entry was first committed.
+// end of the run, because a run stops at its first violation. But two kinds of violations happen
+// before they are detected:
+// - For wrong answers to clients, returns when the last request involved in the violation ended.
+// - For a wrong log entry, returns when the entry was first committed.
 // REQUIRES: `result` contains a violation, and `story` was recorded in the same run.
 int64_t violation_ns(const RunResult& result, const Story& story);
 
 // The trace lines that tell how a run went, or how it led to a violation.
 struct Outline {
-  // The trace lines that were selected for the outline, oldest first. Omitted lines may be replaced
-  // by a placeholder such as "... 12 lines in between". A placeholder can be recognised by its
-  // empty field Line::who.
+  // The trace lines to show to the user, oldest first. Where lines were left out, there may be a
+  // placeholder such as "... 12 lines in between". In a placeholder, Line::who is empty.
   std::vector<Story::Line> lines;
-  // How many trace lines describe the events that led to the violation. `lines` may contain only
-  // some of them. 0 if there was no violation.
+  // The total number of trace lines about the events that led to the violation, including those
+  // that were left out of `lines`. 0 if there was no violation.
   size_t past_count = 0;
-  // The number of trace lines that led to the violation, counted from the first fault. Of the
-  // earlier lines, only those about the last election or about requests involved in the violation
-  // are counted. 0 if there was no violation.
+  // Like `past_count`, but without the unimportant lines before the first fault. Before that fault,
+  // only the most recent election and the requests involved in the violation are important. 0 if
+  // there was no violation.
   size_t relevant_count = 0;
 };
 
@@ -59,9 +58,9 @@ Outline outline_of(const RunResult& result, const Story& story, size_t line_coun
 std::string explain_text(const RunSpec& spec, const RunResult& result, const Story& story,
                          size_t line_count_max);
 
-// Makes a message of the linearizability checker easier to read: returns `reason` with its
-// operations described as in the trace, with client numbers and times in milliseconds. `culprits`
-// lists these operations, as positions in `history`.
+// Makes `reason`, an error message of the linearizability checker, easier to read. Each operation
+// in the message is rewritten in the style of the trace, with the client's number and with times in
+// milliseconds. `culprits` lists the operations to rewrite, as positions in `history`.
 std::string in_words(std::string reason, const History& history,
                      const std::vector<size_t>& culprits);
 

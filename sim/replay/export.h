@@ -1,7 +1,9 @@
 // Exports a recorded run in formats that other programs can read. docs/interfaces.md says which
 // programs these are, and describes the formats.
 //
-// REQUIRES for all functions: `story` was recorded in the run of `spec` that ended with `result`.
+// The functions take a run's description (`spec`), its outcome (`result`) and its recorded events
+// (`story`).
+// REQUIRES for all functions: the arguments belong to the same run.
 #pragma once
 
 #include <string>

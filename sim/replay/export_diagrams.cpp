@@ -45,9 +45,9 @@ VectorClock clock_at(const ClockHistory& history, VirtualTime at) {
   return next == history.begin() ? VectorClock() : std::prev(next)->second;
 }
 
-// Returns the newest vector clock in `history`, for the caller to update. If that clock is older
-// than `at`, first copies it into a new entry at `at`, and returns the copy. So the update does not
-// change the past.
+// Returns the vector clock that the caller should update for an event at the time `at`. This is the
+// last entry of `history`. If the last entry is from before `at`, it must stay unchanged, so the
+// function first appends a copy of it with the time `at`.
 VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
   if (history.empty()) return history[at];
   const auto newest = std::prev(history.end());
@@ -181,8 +181,8 @@ class SequenceDiagram {
       has_arrow = true;
     }
     if (line.who.starts_with("client ")) {
-      // A trace line about a client usually describes a message. Add the line to the diagram as a
-      // note only if no arrow already shows this message.
+      // The diagram draws messages as arrows, and other events as text notes. A trace line about a
+      // client usually describes a message, so add a note only if that message has no arrow.
       has_arrow |= sendings_.contains({line.who, line.at});
       if (!has_arrow) add_note(line.who, line.text);
     } else {
@@ -226,17 +226,17 @@ class SequenceDiagram {
 
   const int64_t node_count_;
   const std::vector<Story::Message>& messages_;
-  // Maps each event in the diagram to the messages that arrived or were lost in this event. The
-  // messages are given as positions in messages_.
+  // The messages to draw, as positions in messages_. The key is the number of the simulator event
+  // at which a message arrived or was lost.
   std::map<uint64_t, std::vector<size_t>> messages_of_;
-  // Who sent each message in the diagram, and when. A message that is already drawn as an arrow
-  // needs no extra note saying that a client has sent it.
+  // The sender and the send time of each message in the diagram. add_line() uses this set to skip a
+  // client's trace line about sending a message, because the message's arrow already shows that.
   std::set<std::pair<std::string, VirtualTime>> sendings_;
   // The messages that already have an arrow, as positions in messages_. This keeps a message from
   // being drawn twice.
   std::set<size_t> shown_;
-  // The clients in the diagram. The set is sorted by the lengths of their names first, so that
-  // "client 10" comes after "client 2".
+  // The clients in the diagram, as pairs (length of the name, name). The length comes first so that
+  // "client 10" is sorted after "client 2".
   std::set<std::pair<size_t, std::string>> clients_;
   std::string steps_;
 };

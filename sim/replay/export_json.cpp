@@ -49,8 +49,8 @@ std::string_view name_of(MessageFate fate) {
 
 // Returns the type of a message in words, such as "vote request".
 std::string name_of(MessageType type) {
-  // These two types are also used between a client and a node, where nothing is forwarded. So leave
-  // the word "forwarded" out of their names.
+  // FORWARDED_REQUEST and FORWARDED_ANSWER also travel directly between a client and a node,
+  // without being forwarded. So leave the word "forwarded" out of their names.
   if (type == FORWARDED_REQUEST) return "request";
   if (type == FORWARDED_ANSWER) return "answer";
   std::string name = MessageType_Name(type);
@@ -258,8 +258,8 @@ class ChromeTrace {
   const RunResult& result_;
   const Story& story_;
   std::map<std::string, uint32_t> processes_;
-  // A trace viewer shows several named rows for each process, and each name must be written only
-  // once. This set holds the (process, row) pairs whose names have already been written.
+  // A trace viewer draws events in rows, grouped by process. The output must give each row a name
+  // exactly once. This set holds the (process, row) pairs that already have a name.
   std::set<std::pair<uint32_t, uint32_t>> rows_;
   std::string events_;
 };

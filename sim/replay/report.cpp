@@ -241,9 +241,9 @@ class Report {
     return rows;
   }
 
-  // Returns the node states to put on the page. If the page begins in the middle of the run, the
-  // result also includes the state that each node had at that point. Otherwise the page would know
-  // nothing about a node until its state changes.
+  // Returns the node states to show in the HTML report. If the report begins in the middle of the
+  // run, the result also includes the state that each node had at that point. Otherwise the report
+  // could show nothing about a node until the node's state changes.
   template <class State>
   std::vector<State> drawn_states(const std::vector<State>& all) const {
     std::vector<State> states;
@@ -259,8 +259,8 @@ class Report {
     return states;
   }
 
-  // Returns the log entries to show in the HTML report. If the report leaves out the beginning of
-  // the run, the result still includes each node's last 100 entries from that part.
+  // Returns the Raft log entries to show in the HTML report. If the report begins in the middle of
+  // the run, the result also includes the last 100 entries that each node got before that point.
   std::vector<Story::LogEntry> drawn_log() const {
     constexpr size_t kEarlierCountMax = 100;  // for each node
     std::vector<size_t> earlier_counts(static_cast<size_t>(spec_.params.nodes()), 0);
@@ -275,8 +275,8 @@ class Report {
     return entries;
   }
 
-  // Returns the number that the page uses for a node or a client. The nodes have the numbers from
-  // 0, and the clients have the numbers after them.
+  // Returns the number that stands for a node or a client in the HTML report. Nodes come first:
+  // with three nodes, the nodes are 0 to 2, and the clients are 3, 4 and so on.
   uint64_t number_of(Endpoint endpoint) const {
     return is_client(endpoint) ? static_cast<uint64_t>(spec_.params.nodes()) + endpoint.value() -
                                      kFirstClient.value()
@@ -353,9 +353,9 @@ class Report {
     });
   }
 
-  // Returns the owner of an operation as text for a label, such as "client 2's". If the client runs
-  // in the same process as the node n1, returns "n1's local". `lane` identifies the sender, as in
-  // Operation::client.
+  // Returns the beginning of a label such as "client 2's query", which says who sent an operation.
+  // The result is "client 2's", or "n1's local" for a client inside the process of node n1. `lane`
+  // is the sender's number in the recorded history.
   std::string owner_of(uint64_t lane) const {
     const std::optional<NodeId> node = node_of_local_lane(lane, spec_.params);
     if (node) return fmt::format("n{}'s local", node->value());
@@ -369,8 +369,8 @@ class Report {
   // The page contains the events from first_event_ to last_event_.
   uint64_t first_event_ = 1;
   uint64_t last_event_ = 0;
-  // The event number and the time of the previous row. append_moment() needs them, because it
-  // writes both values of each row as differences from the previous row.
+  // The report's data is a set of tables, in which each row stores its event number and time as
+  // differences from the previous row. These two fields hold the previous row's values.
   int64_t previous_event_ = 0;
   int64_t previous_us_ = 0;
   Texts texts_;

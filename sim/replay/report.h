@@ -14,12 +14,12 @@
 
 namespace tally::sim {
 
-// Returns the HTML page as a string. `title` is the name of the run, and `replay` is the command
-// that repeats it. Both may contain any bytes.
+// Returns an HTML page that shows a run. `title` is the name of the run, and `replay` is the
+// command that repeats the run. The function escapes both texts, so they may contain any bytes.
 //
-// Leave `debugger` empty for an ordinary report. The interactive debugger (tools/tallysim/play.h)
-// passes JSON data for sim/page/play.js here, and the page then gets controls for changing the run.
-// REQUIRES: `story` was recorded in the run of `spec` that ended with `result`.
+// `debugger` is empty for an ordinary report. Otherwise it holds JSON data from the interactive
+// debugger (tools/tallysim/play.h), and sim/page/play.js adds controls for changing the run.
+// REQUIRES: `spec`, `result` and `story` all belong to the same run.
 std::string report_html(const RunSpec& spec, const RunResult& result, const Story& story,
                         std::string_view title, std::string_view replay,
                         std::string_view debugger = {});

@@ -32,26 +32,25 @@ constexpr int64_t kEventSlack = 20'000;
 // Some changes, such as removing a node, alter all later random choices. The failure may then
 // disappear merely by chance, and come back with another seed.
 constexpr uint64_t kOtherSeeds = 24;
-// How many other seeds to try if a small failing run no longer fails after a node was removed. The
-// failure may have disappeared merely by chance, and come back with another seed. This limit is
-// higher than the general one, kOtherSeeds, because small runs take little time.
+// One way to simplify a failing run is to repeat it with a smaller cluster. The failure may then
+// disappear merely by chance, so up to this many other seeds are tried to bring it back. This limit
+// is for runs that are already small. They take little time, so it is higher than kOtherSeeds.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
-// Roughly how many simulated events may be spent on retrying a run with other seeds. For a run of
-// 4,000 events, this allows 50 seeds. The number of seeds allowed is always between kOtherSeeds and
-// kOtherSeedsMax.
+// A large simplification, such as removing half of the operations, can make a run's failure
+// disappear by chance. Another seed may bring the failure back by chance, too.
 //
-// The retries are needed because a large change to a failing run, such as removing half of its
-// operations, can make the failure disappear by chance.
+// These retries may simulate about kEventsForSeeds events in total, such as 50 seeds for a run of
+// 4,000 events. The number of seeds allowed is always between kOtherSeeds and kOtherSeedsMax.
 constexpr int64_t kEventsForSeeds = 200'000;
 constexpr uint64_t kOtherSeedsMax = 80;
-// How many other seeds to try if a failing run no longer fails after some clients were removed.
-// Removing clients changes all random choices, so the failure may disappear merely by chance, and
-// come back with another seed.
+// One way to simplify a failing run is to remove clients. This changes all random choices, so the
+// simpler run may miss the bug merely by chance. Up to this many other seeds are then tried, in the
+// hope that one of them hits the bug again.
 constexpr uint64_t kSeedsForClients = 4;
-// Limits for the first step in simplifying a random run that fails: trying other seeds, to find a
-// shorter run that fails in the same way. This step tries runs that last 15, 30 and 60 election
-// timeouts. For each length, it gives up after kSmallerRunSeedsMax seeds, or after simulating
-// kEventsForSmallerRun events in total.
+// To simplify a failing random run, the code first looks for a shorter random run that fails in the
+// same way. It tries three run lengths: 15, 30 and 60 times the election timeout. For each length,
+// it gives up after kSmallerRunSeedsMax seeds, or after simulating kEventsForSmallerRun events in
+// total.
 constexpr int64_t kSmallerRunTimeouts[] = {15, 30, 60};
 constexpr uint64_t kSmallerRunSeedsMax = 1000;
 constexpr int64_t kEventsForSmallerRun = 800'000;
@@ -61,21 +60,21 @@ constexpr int64_t kSmallerRunOperations = 20;
 constexpr int64_t kSmallerRunFaults = 4;
 // If a run has at least this many operations, shrinking tries to remove most of them at once.
 constexpr size_t kManyOperations = 8;
-// When a failing run is being simplified, the step lower_indexes() is skipped if the run has more
-// than this many operations. That step is slow. It must find out which numbers in the clients'
-// requests refer to log entries, and to do so it repeats the run once for each number.
+// lower_indexes() simplifies a failing run by removing commands, and adjusting the log indexes that
+// later requests mention. It is slow, because it repeats the run once for each number that might be
+// a log index. So it is skipped if the run has more than this many operations.
 constexpr size_t kOperationsForIndexesMax = 64;
-// While a failing run is being simplified, each network link keeps its random delay for this many
-// milliseconds (the parameter steady_ms). If each message got its own delay, removing one message
-// would change the delays of all later ones.
+// While a failing run is being simplified, time is divided into intervals of this length (the
+// parameter steady_ms). Within one interval, all messages on a network link get the same random
+// delay. Without this, removing one message would change the delays of all later ones.
 //
-// The value must be well below every timeout. Otherwise, a message that timed out because of a long
-// delay could get the same delay when it is sent again.
+// The interval must be much shorter than every timeout. Otherwise, a message could time out, be
+// resent within the same interval, and get the same long delay again.
 constexpr int64_t kSteadyMs = 1;
 constexpr int kSteadyTriesMax = 3;
-// The last steps of shrinking are slow, because they repeat the run for each small change. They are
-// skipped if the run is still too large: if its faults, operations and other events are scheduled
-// at more than this many points in time.
+// The last steps in simplifying a failing run are slow, because they repeat the run for each small
+// change. So they are skipped if the run's schedule of faults, operations and other events is still
+// too long. This is the limit on its length, with simultaneous events counted as one.
 constexpr size_t kTimesMax = 40;
 // To simplify a run that hangs, the code tries many smaller versions of it. A version that is still
 // running after this many events is stopped, and counts as a hang. A normal run has only about a
@@ -84,9 +83,10 @@ constexpr int64_t kHangEvents = 200'000;
 // A run counts as short if it has at most this many operations and faults.
 constexpr size_t kShortOperationsMax = 20;
 constexpr size_t kShortFaultsMax = 10;
-// If normal shrinking does not make a failing run short, shrinking searches for another short run
-// that fails in the same way. One search may simulate kEventsForRestaging events. Starting a run
-// takes time, too, so each run counts as kEventsPerStart additional events.
+// A failing run may still be long after everything possible was removed from it. The code then
+// searches for a different, short run that fails in the same way. One search may simulate
+// kEventsForRestaging events. Starting a run takes time, too, so each run counts as kEventsPerStart
+// additional events.
 constexpr int64_t kEventsForRestaging = 5'000'000;
 constexpr int64_t kEventsPerStart = 2000;
 constexpr int kRoundsMax = 8;
@@ -193,9 +193,9 @@ class Shrinker {
     hooks_.progress(step_, best_, run_count_);
     SeedReport report = hooks_.run(limited);
     event_count_ += report.events();
-    // Drop the large fields of the report, which are no longer needed. This process keeps all
-    // reports and is forked after every failing run. A fork takes longer the more memory the
-    // process uses.
+    // The report is about to be cached, so drop its large fields, which are no longer needed. A
+    // large cache would slow down fork(), which this process calls often: the simulations run in
+    // child processes, and each failing run needs a new child.
     report.clear_record();
     report.clear_notes();
     report.clear_checkpoint();
@@ -213,9 +213,9 @@ class Shrinker {
     return true;
   }
 
-  // Runs `candidate` with its own seed, and then with the seeds from 1 to `seeds`. As soon as one
-  // of these runs fails in the same way as the original run, keeps it as the smallest failing run
-  // so far, and returns true.
+  // Looks for a seed with which `candidate` fails in the same way as the original run. Tries the
+  // candidate's own seed, and then 1, 2, 3 and so on up to `seeds`. The first matching run becomes
+  // the smallest failing run so far (best_), and the function returns true.
   bool accept_with_any_seed(const RunSpec& candidate, uint64_t seeds) {
     if (accept(candidate)) return true;
     for (uint64_t other = 1; other <= seeds && !gave_up_; ++other) {
@@ -328,9 +328,9 @@ class Shrinker {
     }
   }
 
-  // Tries to switch off random network errors, such as lost messages. If the failure then
-  // disappears, the function instead replaces the random errors with a fixed list of those that
-  // occurred. Later steps of shrinking can then remove the listed errors one by one.
+  // Tries to switch off random network errors, such as lost messages. If the failure disappears
+  // without them, the function records which errors occur in the run, and scripts exactly those
+  // errors. Later steps can then remove them from the script one by one.
   void silence_noise() {
     step_ = "noise";
     if (is_silent(best_.params.network())) return;
@@ -343,11 +343,12 @@ class Shrinker {
     });
   }
 
-  // Tries to make the failing run easier to shrink, by keeping each network link's delay constant
-  // for a while (the parameter steady_ms). Normally, each message gets the next random delay, so
-  // removing one operation changes the delays of later messages. Constant delays avoid this.
+  // Tries to keep each network link's delay constant for a while (the parameter steady_ms).
+  // Normally, each message draws its own random delay. Removing even an irrelevant operation then
+  // changes all later delays, which can hide the failure. With constant delays, such an operation
+  // can be removed safely.
   //
-  // The change may make the failure disappear, so the function also tries other seeds.
+  // Switching to constant delays may itself hide the failure, so the function tries other seeds.
   void steady_delays() {
     step_ = "steady delays";
     if (best_.params.steady_ms() > 0 || steady_tries_ == kSteadyTriesMax) return;
@@ -427,8 +428,8 @@ class Shrinker {
   }
 
   // Returns a copy of the run that has only the nodes in `kept`. These nodes are renumbered from 1:
-  // nodes 2 and 5 become 1 and 2. The copy leaves out faults and network errors that cannot happen
-  // without a removed node, such as a crash of that node.
+  // nodes 2 and 5 become 1 and 2. The copy leaves out faults and network errors that depend on a
+  // removed node, such as a crash of that node.
   // REQUIRES: `kept` is sorted.
   static RunSpec on_nodes(const RunSpec& spec, const std::vector<int64_t>& kept) {
     const auto renumber = [&](int64_t node) {
@@ -469,8 +470,9 @@ class Shrinker {
     return smaller;
   }
 
-  // Returns the `count` nodes that appear most often in the faults, because the failure most likely
-  // needs these nodes. Ties are broken in favour of smaller node numbers.
+  // Chooses which `count` nodes to keep when the failing run is repeated with a smaller cluster.
+  // Picks the nodes that injected faults (such as crashes) hit most often, because these nodes are
+  // the most likely to matter. Ties are broken in favour of smaller node numbers.
   std::vector<int64_t> most_named(size_t count) const {
     std::map<int64_t, int64_t> named;
     for (const Fault& fault : best_.plan) {
@@ -571,10 +573,11 @@ class Shrinker {
     accept_change([](RunSpec& spec) { spec.params.mutable_workload()->set_keys_max(1); });
   }
 
-  // Replaces random client operations with a list, so that later steps can remove single
-  // operations. make_data() has already tried this. But a list can change the timing a little, so
-  // the first attempt may have failed. This step tries again with the smaller run, and with other
-  // seeds.
+  // If the clients still choose their operations at random, gives them a fixed list of operations
+  // instead. Later steps can then remove operations one by one.
+  //
+  // A fixed list changes the timing a little, which can hide the bug. So this function retries the
+  // change that make_data() had to undo, now on a smaller run and with other seeds.
   void list_operations() {
     if (!best_.operations.empty() || best_.params.workload().clients() == 0) return;
     step_ = "operations";
@@ -584,9 +587,9 @@ class Shrinker {
     accept_with_any_seed(listed, seeds_worth_trying());
   }
 
-  // A fault may wait until a certain entry is committed, such as entry 60. It would never begin if
-  // earlier commands were simply removed. So this step removes commands, and lowers the number of
-  // the entry by one for each of them.
+  // Tries to remove commands from a run in which a fault waits for a log entry to be committed. If
+  // the fault waits for entry 60 and ten commands are removed, the log may never reach entry 60. So
+  // this function also changes the fault to wait for entry 50.
   void lower_awaited_commits() {
     step_ = "log indexes";
     for (size_t position = 0; position < best_.plan.size(); ++position) {
@@ -622,8 +625,8 @@ class Shrinker {
         RunSpec completed;
         const SeedReport* report = outcome(changed, completed);
         if (report == nullptr || fingerprint(*report) == fingerprint_) continue;
-        // Stop if this call removes any operations. The removal shifts the rest of the list, so
-        // `position` no longer refers to the same operation.
+        // Stop if reduce_operations_before() removes anything. A removal shifts the rest of the
+        // list, so `position` no longer refers to the same operation.
         if (reduce_operations_before(position, number)) return;
       }
     }
@@ -632,9 +635,9 @@ class Shrinker {
   // Removes as many operations as possible before the one at `position`. Returns false if none
   // could be removed.
   //
-  // The request at `position` contains a log index, `index`, for example as the version of a
-  // record. To keep it pointing at the same log entry, the function lowers it by one for each
-  // removed write. If two writes are removed, index 10 becomes 8.
+  // The operation at `position` mentions a log index, `index`. Each removed write moves all later
+  // log entries down by one, so the function lowers the index to match. For example, if two writes
+  // are removed, index 10 becomes 8.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -656,11 +659,12 @@ class Shrinker {
     return best_.operations.size() > kShortOperationsMax || best_.plan.size() > kShortFaultsMax;
   }
 
-  // Searches for a short run that fails in the same way as the current long run. Each candidate
-  // imitates the end of the long run (see sim/replay/shrink_restage.h). The search gives up after
-  // about `event_count` simulated events.
+  // Searches for a short run that fails in the same way as the current long run. Each short run is
+  // built from the long run's last faults and operations (see sim/replay/shrink_restage.h). The
+  // search gives up after about `event_count` simulated events.
   void restage_the_end(int64_t event_count) {
-    // Skip this search if the failure is a hang, because each candidate that hangs takes very long.
+    // This function tries many runs. Skip it if the failure is a hang, because each run that hangs
+    // takes a long time to simulate.
     if (is_hang()) return;
     step_ = "restage";
     int64_t last_event = event_count_ + event_count;
@@ -692,8 +696,7 @@ class Shrinker {
     calm_parameters();
     shorter();
     // The three simplifications below are slow, because they try many small changes and simulate a
-    // run for each. Skip them if the failing run is still large, with events scheduled at more than
-    // kTimesMax different times.
+    // run for each. Skip them if the run's schedule of faults and operations is still too long.
     if (time_points(best_).size() > kTimesMax) return;
     without_idle_stretches();
     simpler_faults();
@@ -745,9 +748,9 @@ class Shrinker {
         thoroughness);
   }
 
-  // Tries to reproduce the failure with fewer clients. First, a single client executes all
-  // operations, one at a time. If the failure then disappears, the function tries two smaller
-  // changes instead:
+  // Tries to reproduce the failure with fewer clients. The function first tries giving all
+  // operations to a single client, which executes them one at a time. If the failure then
+  // disappears, the function tries two less drastic changes instead:
   // - Remove the clients that have no operations.
   // - Let each client execute only one operation at a time.
   void fewer_clients() {
@@ -800,10 +803,10 @@ class Shrinker {
   void calm_parameters() {
     step_ = "parameters";
     Params calm = calm_params_for(best_.params);
-    // This function resets the run's parameters to their defaults. It must keep those that the
-    // clients' operations depend on:
-    // - `clients` and `pipeline`, because each operation is assigned to a client, and to one of
-    //   that client's slots for parallel requests.
+    // `calm` holds the default values that will replace the run's parameters. The clients'
+    // operations depend on four parameters, so copy those from the run unchanged:
+    // - `clients` and `pipeline` (the number of parallel requests per client), because the
+    //   operations are already distributed according to these numbers.
     // - `map` and `records`, because they select the state machine for which the operations were
     //   written.
     const auto& workload = best_.params.workload();
@@ -811,11 +814,11 @@ class Shrinker {
     calm.mutable_workload()->set_pipeline(workload.pipeline());
     calm.mutable_workload()->set_map(workload.map());
     calm.mutable_workload()->set_records(workload.records());
-    // First, try to reset the parameters to their defaults all at once. Keep a few, such as the
-    // numbers of nodes and clients.
+    // First, try to reset almost all parameters to their defaults in one step. Only a few keep
+    // their values, such as the numbers of nodes and clients.
     //
-    // The reset may change the election timeout. So scale all times in the run by the same factor:
-    // a fault that lasted two timeouts should still last two.
+    // The reset may change the election timeout, so scale all times in the run to match. For
+    // example, if the timeout doubles, each fault must last twice as long.
     RunSpec candidate = best_;
     const int64_t from = best_.params.raft().election_timeout_ms();
     const int64_t to = calm.raft().election_timeout_ms();
@@ -827,15 +830,14 @@ class Shrinker {
     candidate.params.set_groups(best_.params.groups());
     candidate.params.set_duration_ms(duration_ms);
     candidate.params.set_steady_ms(best_.params.steady_ms());
-    // A run counts as a hang when it exceeds its limit on events. Shrinking may have lowered this
-    // limit to kHangEvents. Do not reset it to the higher default, or every later attempt would
-    // take much longer to detect the hang.
+    // A run counts as a hang when it exceeds event_count_max. To detect hangs quickly, run() may
+    // have lowered this limit to kHangEvents. The reset above has replaced it with the higher
+    // default, so restore the low limit.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
     // With its parameters reset to their defaults, the run may no longer fail. Another seed may
-    // bring the failure back, so try other seeds, too. Do this only in the first two attempts to
-    // reset the parameters: if no seed has helped in those, a third attempt is unlikely to do
-    // better.
+    // bring the failure back, so try other seeds, too. If this has already been in vain twice
+    // (calm_tries_), other seeds are unlikely to help, so skip them.
     if (accept_with_any_seed(candidate, calm_tries_ < 2 ? kOtherSeeds : 0)) return;
     ++calm_tries_;
     // Resetting all parameters at once went too far: the run no longer fails. So try to reset one
@@ -894,8 +896,8 @@ class Shrinker {
   }
 
   // Tries two simplifications of the failing run:
-  // - Let the seed decide which nodes the simulator heals at the end of the run to check that
-  //   they recover. The file that describes the run then need not list these nodes.
+  // - Drop the explicit list of nodes that the simulator restores at the end of the run. The seed
+  //   then chooses these nodes, and the run's description gets shorter.
   // - Make the run end earlier.
   void shorter() {
     step_ = "healed nodes";
@@ -912,8 +914,8 @@ class Shrinker {
   }
 
   // Tries to make each fault simpler to describe, in these ways:
-  // - Stop the fault from affecting the clients.
-  // - Drop a network fault's list of peers, so that it acts on the links to all other nodes.
+  // - Let a partition cut off only nodes, and not the clients as well.
+  // - Apply a network fault to all links of a node, instead of listing particular links.
   // - Let the fault act on fewer nodes.
   // - Replace a partition that comes and goes (FLAP) with a single unbroken one.
   void simpler_faults() {
@@ -922,9 +924,9 @@ class Shrinker {
       if (best_.plan[position].clients()) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_clients(); });
       }
-      // Try to simplify the fault by clearing `peer`, its list of nodes at the other end of the
-      // affected links. Skip MESSAGES faults: without the list, they would disturb the messages to
-      // all receivers, which makes the fault bigger.
+      // A network fault acts on the links between the nodes in `target` and those in `peer`. An
+      // empty `peer` means all other nodes, which is shorter to describe. Skip MESSAGES faults:
+      // they would then disturb the messages to all receivers, which makes the fault bigger.
       if (best_.plan[position].kind() != MESSAGES) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_peer(); });
       }
@@ -977,9 +979,9 @@ class Shrinker {
     return !gave_up_;
   }
 
-  // Checks that the simplified run really hangs. A run counts as hanging if it exceeds a limit on
-  // simulated events, and that limit was lowered to make simplifying faster. So this function
-  // repeats the run with the original limit, `budget`.
+  // Checks that the smallest failing run (best_) really hangs. To save time, run() lowered the
+  // number of events after which a run counts as hanging. A run that is merely long could exceed
+  // this lower limit, too. So this function repeats the run with the original limit, `budget`.
   //
   // Returns an empty string if the run still hangs. Returns a warning if it does not, or if no time
   // is left for the check.
@@ -992,9 +994,9 @@ class Shrinker {
         best_.params.event_count_max(), budget);
   }
 
-  // Shows whether the shrunk run needs each of its faults and network errors (such as a lost
-  // message) in order to fail. Repeats the run several times, leaving out one of them each time,
-  // and returns how these runs end.
+  // Tests which faults and network errors (such as lost messages) are really needed for the
+  // failure. Repeats the simplified run once for each fault or error, with just that one left out.
+  // Returns how each of these runs ends.
   std::vector<Without> check_without() {
     std::vector<Without> all;
     const auto ends = [&](const RunSpec& candidate) -> std::string {

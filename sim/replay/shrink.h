@@ -34,8 +34,8 @@ namespace tally::sim {
 // The functions that the caller of shrink() provides.
 struct ShrinkHooks {
   // Simulates the given run, and reports how it ended.
-  // REQUIRES: a crash of the simulation is reported as a result, and does not end the calling
-  // process.
+  // REQUIRES: if the simulation crashes, this callback must return a report of the crash. It must
+  // not let the crash end the calling process.
   std::function<SeedReport(const RunSpec&)> run;
   // Called before each run, to ask whether the time is up. If it returns true, shrink() stops and
   // returns the simplest failing run that it has found so far.
@@ -46,15 +46,15 @@ struct ShrinkHooks {
       [](std::string_view, const RunSpec&, uint64_t) {};
 };
 
-// What happens if one fault or network error is left out of a failing run. Shrinking reports this
-// for each one that it has kept, so that the user can see why it is needed.
+// The result of repeating a failing run with one fault or network error left out. These results
+// show the user why the remaining faults and errors are needed for the failure.
 struct Without {
   std::string what;     // what is removed, such as "fault 2: crash n1 for 300 ms"
   std::string outcome;  // "passes", "not tried", or how the run fails instead
 };
 
 struct ShrinkResult {
-  // An error message if the run was not accepted for shrinking, for example because it does not
+  // An error message if shrink() refused to simplify the run, for example because the run does not
   // fail at all. Empty on success.
   std::string error;
   SeedReport before;  // how the original run ended

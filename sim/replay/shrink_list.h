@@ -22,12 +22,13 @@ std::vector<Item> thinned(const std::vector<Item>& items, size_t step) {
 enum class Thoroughness : bool { kCoarse, kOneMinimal };
 
 // Removes as many items from the list as possible, and returns true if it removed any. The callback
-// `serves` says whether a shorter list is good enough, for example whether the run still fails.
-// With kOneMinimal and a deterministic `serves`, every item that remains is needed.
+// serves(list) returns true if a shorter list is good enough, for example if the run still fails.
+// By default (kOneMinimal), the function continues until no single item can be removed. This
+// guarantee holds only if the callback is deterministic.
 //
 // The function tries to remove the last items first, because items are usually events, and late
 // events have fewer consequences.
-// REQUIRES: `serves` would return true for the original list. This is not checked.
+// REQUIRES: the callback would return true for the original list. This is not checked.
 template <class Item, class Serves>
 bool reduce_list(std::vector<Item>& items, Serves serves,
                  Thoroughness thoroughness = Thoroughness::kOneMinimal) {

@@ -1,5 +1,6 @@
-// Finds and changes the numbers in the text of a client's request. Shrinking needs this because a
-// number may be a log index, which must change when earlier commands are removed.
+// Finds and changes the numbers in the text of a client's request, because such a number may be a
+// log index. When a command is removed to simplify a failing run, all later log entries move down
+// by one. A request that mentions one of these entries must then be adjusted.
 #pragma once
 
 #include <cctype>

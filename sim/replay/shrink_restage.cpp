@@ -28,7 +28,8 @@ class Dice {
   uint64_t count_ = 0;
 };
 
-// Chooses where the end of the run begins: shortly before one of the last few faults.
+// Chooses how much to cut off the beginning of the long run `spec`, and returns the time of the
+// cut. The cut is shortly before one of the last few faults, or shortly before `end_ms`.
 int64_t draw_begin_ms(const RunSpec& spec, int64_t end_ms, Dice& dice) {
   std::vector<int64_t> times = {end_ms};
   for (const Fault& fault : spec.plan) {
@@ -40,7 +41,8 @@ int64_t draw_begin_ms(const RunSpec& spec, int64_t end_ms, Dice& dice) {
   return std::max<int64_t>(0, times[static_cast<size_t>(which)] - lead_ms);
 }
 
-// Returns the faults of the short run, which begins at `begin_ms` of the original run.
+// Returns the faults for a shortened copy of `spec`. The copy skips the first `begin_ms`
+// milliseconds of the original run.
 std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice) {
   const Params::Raft& raft = spec.params.raft();
   const int64_t shift_ms_max = dice.one_in(3) ? raft.election_timeout_ms() : raft.heartbeat_ms();
@@ -48,7 +50,8 @@ std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice
   for (Fault fault : spec.plan) {
     Trigger& trigger = *fault.mutable_trigger();
     if (trigger.has_at_ms() && trigger.at_ms() < begin_ms) {
-      // An earlier fault may have prepared the failure, for example by changing the members.
+      // This fault lies in the skipped part of the run, but the bug may depend on it. For example,
+      // it may have changed the members. So occasionally keep it, at a random early time.
       if (!dice.one_in(std::ssize(spec.plan))) continue;
       trigger.set_at_ms(dice.between(0, 3 * raft.election_timeout_ms()));
     } else if (trigger.has_at_ms()) {
@@ -65,10 +68,11 @@ std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice
   return plan;
 }
 
-// Returns the operations of the short run, which begins at `begin_ms` of the original run. They are
-// a random selection from the original run's last operations.
+// Returns the client operations for a shortened copy of `spec`, which skips the first `begin_ms`
+// milliseconds. They are picked at random from the operations that begin after that time.
 std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_ms, Dice& dice) {
-  // Some failures need many operations of the same client, so some attempts use only one client.
+  // Some bugs appear only if a single client executes many operations. So in one of three cases,
+  // give all operations to the same client.
   const bool one_client = dice.one_in(3);
   std::vector<ClientOperation> late;
   for (ClientOperation operation : spec.operations) {
@@ -79,8 +83,8 @@ std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_
   std::stable_sort(late.begin(), late.end(),
                    [](const auto& a, const auto& b) { return a.at_us() < b.at_us(); });
   if (late.empty()) return {spec.operations.front()};
-  // Keep `wanted` operations, for example 12 of the last 50. The size of that window (50) is
-  // random, and all operations in the window have the same chance to be kept.
+  // To make the run short, keep only `wanted` of the operations in `late`. Pick them uniformly at
+  // random from the last N operations, where N is random, too.
   int64_t wanted = std::min(std::ssize(late), dice.between(kOperationsMax / 2, kOperationsMax));
   std::vector<ClientOperation> chosen;
   for (int64_t left = dice.between(wanted, std::ssize(late)); left > 0; --left) {
@@ -91,13 +95,15 @@ std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_
   return chosen;
 }
 
-// A request may name a log index, such as the version of a record. The short run has far fewer log
-// entries, so this function replaces large numbers with indexes that the short run can have.
+// A client's request may mention a log index, such as 500. After a run has been shortened, its log
+// never gets that long. So this function replaces each large number in the requests with a random
+// index that the shorter log can reach.
 void lower_numbers(std::vector<ClientOperation>& operations, Dice& dice) {
   int64_t index_max = 3;  // the log begins with a few entries that contain no command
   for (ClientOperation& operation : operations) {
     const std::vector<NumberInText> numbers = numbers_in(operation.request());
-    // Go backwards, because a change moves the rest of the text.
+    // Go from right to left. A replacement can change a number's length, which would invalidate the
+    // offsets of the numbers to its right.
     for (auto number = numbers.rbegin(); number != numbers.rend(); ++number) {
       if (number->value <= index_max) continue;
       add_to_number(operation, *number, dice.between(1, index_max) - number->value);
@@ -106,8 +112,9 @@ void lower_numbers(std::vector<ClientOperation>& operations, Dice& dice) {
   }
 }
 
-// Many operations may have been needed to cause a snapshot, or to keep a follower busy. In some
-// attempts, earlier snapshots or a slower network make up for the missing operations.
+// Sometimes makes snapshots more frequent, or the network slower. The bug may depend on a snapshot
+// or on a busy follower. A long run gets there through its many operations, but a shortened run has
+// too few, and needs this help.
 void change_params(Params& params, Dice& dice) {
   if (dice.one_in(2)) {
     Params::Raft& raft = *params.mutable_raft();
@@ -120,8 +127,9 @@ void change_params(Params& params, Dice& dice) {
   }
 }
 
-// The list `noise` names single messages of the original run that were lost, delayed or repeated.
-// The short run has other messages, so let its network do the same to randomly chosen ones.
+// Switches on random network errors of the kinds that occur in `noise`. For example, if `noise`
+// contains a lost message, the network will lose 1% to 10% of all messages. A shortened run cannot
+// reuse `noise` itself, because that list refers to specific messages of the original run.
 void make_noise_random(const std::vector<NoiseEvent>& noise, Params::Network& network, Dice& dice) {
   const int64_t ppm = dice.between(10'000, 100'000);
   for (const NoiseEvent& event : noise) {

@@ -80,9 +80,9 @@ std::string capitalized(std::string text) {
   return text;
 }
 
-// Chooses which operations to describe in the comment at the top of the scenario file. These are
-// the first kToldMax operations, and any others that the violation's `message` mentions. Returns
-// their positions in `spec.operations`.
+// Chooses which operations to describe in the comment at the top of the scenario file, and returns
+// their positions in `spec.operations`. `message` is the error message of the failing run. The
+// function chooses the first few operations (kToldMax), and any others that `message` mentions.
 std::vector<size_t> told_operations(const RunSpec& spec, const std::string& message) {
   std::vector<size_t> told;
   for (size_t i = 0; i < spec.operations.size(); ++i) {

@@ -97,15 +97,16 @@ std::vector<int64_t> rounder_values(int64_t value, int64_t unit) {
   if (value % (1000 * unit) == 0) return values;
   for (const int64_t step : {1000, 500, 100, 50, 10, 5, 1}) {
     const int64_t grain = step * unit;
-    // Stop if `value` is already a multiple of `grain`, because the rest of the loop would only
-    // produce numbers that are less round. For example, 300 may be rounded to a multiple of 500,
-    // but there is no point in trying multiples of 100, 50 or 10.
+    // The loop rounds more and more finely: to multiples of 1000, then 500, then 100, and so on.
+    // Stop when `value` is already such a multiple, because finer rounding cannot improve it. For
+    // example, for the value 300, the loop stops when it reaches 100.
     if (value % grain == 0) break;
     const int64_t below = value / grain * grain;
     const bool nearer_above = value - below > grain / 2;
     for (const int64_t rounded :
          {nearer_above ? below + grain : below, nearer_above ? below : below + grain}) {
-      // Skip `rounded` if it is too far from `value`. For example, do not round 3 ms up to 100 ms.
+      // Rounding may change a time by its own size or by 20 ms, whichever is larger. For example, 3
+      // ms may become 10 ms, but not 100 ms.
       const int64_t far = std::max(value, unit * 20);
       if (rounded > 0 && std::max(rounded, value) - std::min(rounded, value) <= far) {
         values.push_back(rounded);

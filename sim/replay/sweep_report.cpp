@@ -55,9 +55,11 @@ FailedRun failure_from(const dom::element& line) {
   return run;
 }
 
-// Adds the summary of a sweep, a series of random runs, to `record`. `line` is the last line of the
-// sweep's output. Returns an error message if an earlier sweep ran any of the same seeds with the
-// same flags, because those runs would be counted twice.
+// Adds the totals of one sweep (a series of random runs) to `record`. A sweep prints its totals in
+// its last line of output, which is passed as `line`.
+//
+// Returns an error message if an earlier sweep ran any of the same seeds with the same flags,
+// because those runs would be counted twice.
 std::string add_summary(const dom::element& line, SweepRecord& record) {
   SweepRecord::Part part;
   dom::element swept;

@@ -15,9 +15,9 @@ namespace tally::sim {
 struct FailedRun {
   uint64_t seed = 0;
   uint64_t event_count = 0;
-  // How the run has failed, such as "election safety: two leaders in one term". If the run has
-  // neither passed nor broken a rule, this is its verdict, such as "undecided". Runs with the same
-  // `kind` are assumed to have failed for the same reason.
+  // How the run has failed, such as "election safety: two leaders in one term". If no rule was
+  // broken, this holds the run's verdict instead, such as "undecided". Runs with the same `kind`
+  // are assumed to have failed for the same reason.
   std::string kind;
   std::string message;  // what has happened
   // The commands that repeat and draw the run.
@@ -58,7 +58,8 @@ struct SweepRecord {
 // string on success, and otherwise an error message.
 std::string read_sweep(std::string_view text, std::string_view name, SweepRecord& record);
 
-// Returns the HTML page as a string. The texts in `record` may contain any bytes.
+// Returns an HTML page that shows `record`. The function escapes the texts in `record`, so they may
+// contain any bytes.
 std::string sweep_html(const SweepRecord& record);
 
 }  // namespace tally::sim

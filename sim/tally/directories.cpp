@@ -29,8 +29,9 @@ bool Directories::is_new(const TallyHost& host) const {
 // Returns true if `node` accepts messages from `peer`. A peer that has lost its data is refused
 // until the group adds it again as a new member.
 //
-// Such a loss shows as a change in the id of the peer's data directory. So `node` stores this id at
-// their first contact, unless the peer joined the group later.
+// Each data directory has a random id, so a changed id reveals the loss. If the peer is one of the
+// group's original members, `node` stores its id at their first contact. For any other peer, `node`
+// learns the id from the list of members.
 bool Directories::accepts(Node& node, const Node& peer, const TallyHost& peer_host) {
   uint64_t& known = node.known[peer_host.number()];
   const uint64_t found = peer_host.directory_id();
@@ -53,9 +54,9 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // Drop the message if the receiver's disk was replaced while the message was in flight. A host
   // with a new disk runs a new node, and the connections to the old node are all closed.
   if (sent_at < receiver.disk_since) return false;
-  // The sender's disk was replaced while the message was in flight. With a new disk, a host counts
-  // as a new node, so the message comes from a node that no longer exists. Deliver it only if the
-  // receiver does not know of the new node yet.
+  // If the sender's disk was replaced while the message was in flight, the message came over an old
+  // connection. Such a connection counts as open until the receiver learns of the new disk. So
+  // deliver the message only if the receiver does not know the new directory id yet.
   if (sent_at < sender.disk_since) {
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());

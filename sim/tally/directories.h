@@ -25,18 +25,18 @@ class Directories {
  public:
   explicit Directories(const Params& params);
 
-  // Returns true if a message that `from` has sent at `sent_at` reaches the node on `to`. Returns
-  // false if one of the two nodes refuses the other, for example because the other's disk was
-  // replaced.
+  // Returns true if a message from the host `from` reaches the host `to`. Returns false if either
+  // node refuses the connection, for example because its peer has a new disk. The send time
+  // `sent_at` reveals whether a disk was replaced while the message was in flight.
   bool are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
-  // Returns true if the node on `host` may accept answers from `peer`. Returns false if `peer` has
-  // lost its data and runs as a new node, while `host` still lists the old node as a member. The
-  // new node lacks the old node's votes and log entries, so it must not answer in its place (see
+  // Returns true if `host` may count the votes and acknowledgements of `peer`. Returns false if
+  // `peer` has lost its data and was replaced, but `host` has not heard of the replacement yet.
+  // `host` would then rely on votes and log entries that `peer` no longer has (see
   // core/raft/replaced.h).
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
-  // Updates this object's copy of the list of members that the node on `host` holds. If the list is
-  // committed, also remembers the id of each member's data directory. Call this each time that the
-  // node has handled its input.
+  // Call this each time that the node on `host` has handled its input. Copies the node's current
+  // list of members into this object. If the list is committed, also remembers the id of each
+  // member's data directory.
   void after_step(const TallyHost& host);
   // Call this when `host` has got a new, empty disk. The node on it then counts as a new node: the
   // others refuse it until it has been added to the group.
@@ -64,9 +64,11 @@ class Directories {
     // For each other node: the id of its data directory, as this node remembers it. 0 if the two
     // nodes have never been in contact.
     std::vector<uint64_t> known;
-    // This node's own list of members, and the lists that other nodes have reported to it. For
-    // simplicity, a simulated node keeps the reported lists when it restarts. A real node forgets
-    // them, but soon receives them again.
+    // This node's own list of members, and the lists that other nodes have reported to it. The
+    // reports let a node with an outdated log accept members that have joined in the meantime.
+    //
+    // A real node forgets the reports when it restarts, but soon receives them again. So for
+    // simplicity, a simulated node keeps them.
     MemberLists lists;
     // The log index of the newest committed list of members that this node has seen.
     LogIndex committed_index;

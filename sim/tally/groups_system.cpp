@@ -87,10 +87,11 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     }
   }
 
-  // Passes a client's request to the node. The node requires an idempotency key for each increment,
-  // to detect duplicates. Here, duplicates could only arise when one node forwards an increment to
-  // another, and forwarding of increments is switched off. So the key gets a lifetime of only 1 ms,
-  // which keeps the snapshots small.
+  // Passes a client's request to the node.
+  //
+  // The node requires a key with each increment, to detect duplicates. Stored keys make snapshots
+  // larger, so these keys expire after only 1 ms. That is safe here: only forwarding between nodes
+  // could duplicate an increment, and increments are never forwarded.
   void request(SystemRequest request) override {
     ClientRequest message{
         .request_id = request.number, .forward = request.is_read, .operation = {}};
@@ -106,8 +107,8 @@ class GroupNode final : public SystemNode, private Clock, private Network {
 
   void wake() override {
     node_.wake();
-    // Write this group's events to the trace, unless this is group 1. The simulator already derives
-    // the events of group 1 from Process::status().
+    // Write this group's events to the trace. Skip group 1 to avoid duplicates: the simulator
+    // watches the status of that group only, and traces its changes by itself.
     if (!env_.is_traced() || group_ == 1) return;
     for (const Note& note : node_.last_notes()) {
       env_.trace(fmt::format("g{}: {}", group_, note_text(note)));

@@ -24,11 +24,12 @@ constexpr Endpoint kLocalClient = kFirstClient + 1'000'000;
 // gets its own random number.
 enum Aspect : uint64_t { kPause = 1, kQuery, kManner };
 
-// Returns the highest client number that the recorded history reserves for clients on the network.
-// Higher numbers belong to the clients that run in a node's own process.
+// Returns the highest lane number that is reserved for clients on the network. Higher numbers
+// belong to the clients that run inside a node's process.
 //
-// Each client on the network gets kLanesPerClient numbers, one for each operation that it can have
-// in flight. The "+ 1" is for the extra client that tests the nodes at the end of the run.
+// A lane runs one operation at a time, so each client on the network gets kLanesPerClient lanes for
+// its parallel operations. The "+ 1" is for the extra client that tests the nodes at the end of the
+// run.
 uint64_t last_ordinary_lane(const Params::Workload& workload) {
   return static_cast<uint64_t>(workload.clients() + 1) * kLanesPerClient;
 }
@@ -159,12 +160,12 @@ void LocalReads::check(const Reader& reader, LogIndex index, Duration age) {
   }
 }
 
-// Returns what the commit index was when a node's clock showed `age` less than now. That clock may
-// run slow, so to be safe, the function looks back slightly further than `age`.
+// Returns the commit index as it was some time ago. `age` says how long ago, measured with a node's
+// clock. That clock may run slow, so to be safe, the function looks back slightly further.
 LogIndex LocalReads::committed_before(Duration age) const {
   if (age == kAgeUnknown) return LogIndex(0);
-  // The longest real time that `age` can stand for. This is more than `age`, because the node's
-  // clock may be slow.
+  // `age` was measured with a node's clock, which may run slow. Compute how much time may really
+  // have passed. For example, 99 ms on a clock that is 1% slow are really 100 ms.
   const auto longest =
       static_cast<__int128>(age.count()) * kMillion / (kMillion - clock_rate_ppm_max_);
   const __int128 at = queue_.now().time_since_epoch().count() - longest - kMillion;

@@ -27,8 +27,8 @@ namespace tally::sim {
 class TallyHost;
 class Oracles;
 
-// Returns the id of the node in whose process a client runs, or nullopt if the client uses the
-// network. `lane` is the client's number in the recorded history.
+// A client either runs inside a node's process or uses the network. Returns that node's id in the
+// first case, and nullopt in the second. `lane` identifies the client in the recorded history.
 std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params);
 
 class LocalReads {
@@ -41,34 +41,35 @@ class LocalReads {
   void start();
   // Prevents the clients from beginning new reads. Reads that have already begun are completed.
   void stop() { stopped_ = true; }
-  // Lets the client that runs on `host` begin a read from the node on the same host, and schedules
-  // the client's next read. Returns the request that the node has to answer. Returns nullopt if
-  // stop() was called.
+  // Each host has one client, which reads from the local node. This function begins a read for the
+  // client on `host`, and schedules the next one. Returns the request that the node has to answer,
+  // or nullopt if stop() was called.
   std::optional<Envelope> begin(uint32_t host);
-  // Call this for each message that the node on this host sends. Returns true if the message is an
-  // answer to the client that runs in the node's own process. The function has then handled the
-  // message, and the caller must not pass it to the network.
+  // Call this for each message that the node on `host` sends. If the message answers a read from
+  // begin(), the function handles it and returns true. The caller must then not pass the message to
+  // the network.
   bool take_answer(uint32_t host, const Envelope& envelope);
-  // Call this each time that the node on `host` has run. The client on the same host may be waiting
-  // for the node to apply a log entry. If the node has now applied it, this function completes the
-  // client's read.
+  // Completes the read of the client on `host`, if the read was waiting for a log entry that the
+  // node has now applied. Call this each time that the node has handled its input.
   void after_step(const TallyHost& host);
 
-  // Call this after the run. Has the Workload object check the answers to all linearizable reads.
+  // Call this after the run. Passes the answers to all linearizable reads to the Workload object,
+  // which checks them.
   void finish();
 
  private:
   // How a client reads.
   enum class Manner : uint8_t {
-    // The client asks the node how much of the log must be applied for an up-to-date read (Raft's
-    // read index). It waits until the node has got that far. It then reads the state machine
-    // directly, since it runs in the node's process. The Redis front end reads in this way.
+    // The client asks the node for a read index: the log index that an up-to-date read must
+    // include. The client waits until the node has applied that index. Client and node share a
+    // process, so the client then reads the state machine directly. The Redis front end reads in
+    // this way.
     kReadIndex,
     // The client sends a query, and accepts only an answer that is up to date.
     kQuery,
-    // The client sends a token that names a log entry, and the node must apply this entry before it
-    // answers (see Token in core/wire/message.h). The client uses the newest token that any client
-    // in LocalReads has received.
+    // The client sends a token, which is the term and index of a log entry. The node must apply
+    // this entry before it answers (see Token in core/wire/message.h). The simulated clients share
+    // their tokens, and always send the newest one.
     kToken,
     // The client accepts an answer even if no leader has confirmed that it is up to date.
     kStale,
@@ -89,9 +90,8 @@ class LocalReads {
     // For a read of the kind kToken: names a log entry that the node must have applied before it
     // answers.
     Token token;
-    // For a read of the kind kReadIndex: the read index that the node has returned, or nullopt if
-    // it has not answered yet. The client reads as soon as the node has applied its log up to this
-    // index.
+    // Used only with kReadIndex. The log index that the node must apply before the client may look
+    // at the state machine. nullopt until the node has told the client this index.
     std::optional<LogIndex> index;
   };
   // Records that the log was committed up to `index` at the time `at`. These records are used to
@@ -123,9 +123,9 @@ class LocalReads {
   // One simulated client for each host, indexed by host number. Each client reads from the node on
   // its own host.
   std::vector<Reader> readers_;
-  // The term and index of the newest log entry that any of these simulated clients has seen in an
-  // answer. A client can send this token with a read (Manner::kToken), to demand an answer that is
-  // at least as new.
+  // A token is the term and index of a log entry. This one names the newest entry that any of the
+  // simulated clients has seen in an answer. A client can send it with a read (Manner::kToken), to
+  // demand an answer that is at least as new.
   Token newest_token_;
   // The history of the commit index, oldest first, with one element for each time that it grew.
   std::vector<CommittedAt> committed_;

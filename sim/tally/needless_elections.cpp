@@ -56,33 +56,34 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
     on_answer(node, from, snapshot_reply->term, snapshot_reply->sent_at, /*repair=*/0,
               /*full=*/false);
   } else if (const auto* timeout_now = std::get_if<TimeoutNow>(&envelope.message)) {
-    // The message TimeoutNow tells the node to begin an election, which will be in the next term.
-    // So count the message as if it had told the node of that term.
+    // TimeoutNow makes the node begin an election in the next term, so the node no longer follows
+    // its leader. Record this in the same way as a message that carries the next term.
     node.told_term = std::max(node.told_term, timeout_now->term + 1);
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
     if (!vote->granted) node.told_term = std::max(node.told_term, vote->term);
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
-    // A node that still hears from its leader normally ignores the term of a vote request. There
-    // are two exceptions, in which the request shows that the leader has given up its role:
-    // - The leader itself asks for votes, so it has become a candidate.
-    // - The request comes from a node that was asked to take over as leader.
+    // While a node still hears from its leader, a vote request normally does not raise the node's
+    // term (thesis §4.2.3). It does so only if the leader has evidently given up its role:
+    // - The sender is the leader itself (`leader`, or `arrived_from` if the node has not handled
+    //   that leader's message yet).
+    // - A leader has asked the sender to take over.
     const bool counts = from == node.leader || from == node.arrived_from ||
                         asked_for_.contains({from, request->term});
     if (counts && !request->pre_vote) node.told_term = std::max(node.told_term, request->term);
   }
 }
 
-// Called when a follower has answered a message from a leader. Records what the leader now knows
-// about the follower. `repair` is non-zero if the follower's log is damaged, and `full` is true if
-// its disk is full.
+// Called when a follower's answer reaches a leader. Records how recently the two were in contact,
+// and whether the follower's disk is full or its log is damaged. `repair` is the id of the
+// follower's ongoing log repair, or 0 if its log is intact.
 void NeedlessElections::on_answer(Watched& leader, NodeId from, Term term, Time sent_at,
                                   uint64_t repair, bool full) {
   leader.told_term = std::max(leader.told_term, term);
   if (term != leader.leads_term || leader.answered.empty()) return;
   Time& answered = leader.answered[from.value() - 1];
   answered = std::max(answered, sent_at);
-  // Record whether the follower's disk is full, according to its answer. Answers can arrive out of
-  // order, so use only the answer to the newest message that the follower has answered.
+  // Record whether the follower's disk is full. Answers can arrive out of order, so skip this if
+  // the answer to a later message has already arrived.
   const uint32_t bit = uint32_t{1} << (from.value() - 1);
   if (sent_at == answered) leader.full = full ? leader.full | bit : leader.full & ~bit;
   if (repair != 0) leader.damaged |= bit;
@@ -119,8 +120,8 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
   }
 }
 
-// Called when the host's node learns that the process of the node `gone` has ended. If `gone` was
-// the leader, the host's node may now vote for a new one without waiting for the election timeout.
+// Called when the node on `host` learns that another node, `gone`, has stopped running. If `gone`
+// was the leader, there is no need to wait for the election timeout before voting for a new one.
 void NeedlessElections::on_gone(const TallyHost& host, NodeId gone) {
   Watched& node = nodes_[host.number()];
   if (node.leader == gone) node.heard_at = Time::min();
@@ -153,9 +154,9 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   watch_disk(host, node);
   if (raft.is_leader()) {
     if (has_noted(host, {NoteKind::members_change_begun, NoteKind::members_changed})) {
-      // The members have just changed, so skip check_leads_on() and check_room() this time. The
-      // leader has made its decisions with the old members, but these checks would use the new
-      // ones.
+      // The members have just changed, so skip the two checks in the else branch. Both depend on
+      // what a quorum is. The leader still used the old members in this step, but the checks would
+      // use the new ones.
       meet_members(host, node);
     } else {
       check_leads_on(host, node, oracles);
@@ -187,13 +188,13 @@ void NeedlessElections::check_votes(const TallyHost& host, const Watched& node,
   }
 }
 
-// Checks a vote or pre-vote that the node on `host` has just granted. The vote is a violation if
-// the node has recently heard from a leader other than the candidate. The argument `node` holds the
-// state from before the vote. `kind` is "vote" or "pre-vote".
+// Checks a vote or pre-vote that the node on `host` has just granted. A node must not vote against
+// a leader that it has recently heard from, and this function reports an error if it did. `node` is
+// a record of the voter's state before the vote. `kind` is "vote" or "pre-vote".
 void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, Candidacy candidacy,
                                    std::string_view kind, Oracles& oracles) const {
-  // If the node has learned of a newer term in this step, its old leader no longer counts, so the
-  // node is free to vote.
+  // A node that has just learned of a newer term knows that its leader is out of date. It may then
+  // vote for anyone, so there is nothing to check.
   if (node.told_term > node.hard_state.term) return;
   const bool led = node.leads_term != Term(0);
   const bool followed = node.leader != kNoNode && node.leader != candidacy.first &&
@@ -213,9 +214,9 @@ void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, C
                                                 in_ms(host.clock() - node.heard_at))));
 }
 
-// Returns true if the leader is still in contact with a quorum, which means that a quorum has
-// answered recent messages. A message is recent if its age is below the minimum election timeout.
-// The answers of the followers in the set `ignored` do not count.
+// Returns true if the leader is still in contact with a quorum. A follower is in contact if it has
+// answered a message that was sent within the last minimum election timeout. `ignored` is a bit
+// mask of followers that must not be counted, such as those with a damaged log.
 bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node,
                                     uint32_t ignored) const {
   const Time since = host.clock() - timeout_;

@@ -53,18 +53,20 @@ class NeedlessElections {
 
   // Call this when the host's node has started.
   void on_start(const TallyHost& host);
-  // Call this before a message is delivered to the node on `host`. The node does not handle the
-  // message at once, but the next time that it runs.
+  // Call this before a message is delivered to the node on `host`. The node handles the message
+  // only in its next step, so this function just records the message for after_step().
   void on_receive(const TallyHost& host, const Envelope& envelope);
   // Call this when the node on `host` learns that the process of the node `gone` has ended. If
   // `gone` was its leader, the node may then vote for a new one without waiting for the election
   // timeout.
   void on_gone(const TallyHost& host, NodeId gone);
   // Call this before the node on `host` sends a message. If the message begins an election, checks
-  // that a quorum has granted pre-votes, or that a leader has asked for the election.
+  // that the node may do so: either a quorum has granted it pre-votes, or a leader is handing
+  // leadership over to it.
   void on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles);
-  // Checks that the host's node has not voted, stepped down or stayed leader when it should not
-  // have. Call this each time that the node has run.
+  // Call this each time that the node on `host` has handled its input. Reports a violation if the
+  // node has voted against a healthy leader, has stepped down without a reason, or is still leading
+  // although it cannot commit anything.
   void after_step(const TallyHost& host, Oracles& oracles);
 
  private:
@@ -75,7 +77,7 @@ class NeedlessElections {
     // The node's term and vote after its previous step. Comparing them with the current values
     // reveals a new vote.
     HardState hard_state;
-    // The term in which the node was the leader when it last ran, or 0 if it was not a leader.
+    // If the node was the leader at the end of its previous step: its term. Otherwise 0.
     Term leads_term;
     // The last leader that the node has heard from, that leader's term, and when the node heard
     // from it (on the node's clock). For one minimum election timeout after that, the node must not
@@ -83,44 +85,44 @@ class NeedlessElections {
     NodeId leader;
     Term leader_term;
     Time heard_at = Time::min();
-    // The sender and the term of a message from a leader that has arrived, but that the node has
-    // not handled yet. If there are several, the one with the highest term counts. kNoNode and 0 if
-    // there is none.
+    // A leader's message may be waiting for the node to handle it. These fields hold the message's
+    // sender and term, or kNoNode and 0 if no such message is waiting. If several are waiting, the
+    // one with the highest term counts.
     NodeId arrived_from;
     Term arrived_term;
-    // True if the node was told that the leader `arrived_from` has stopped running, after that
-    // leader's message arrived but before the node handled it.
+    // A leader's message may be waiting for the node to handle it (see arrived_from). This is true
+    // if the node has meanwhile learned that this leader has stopped running.
     bool is_arrived_gone = false;
-    // The highest term in the messages that have arrived since the node's code last ran. If it is
-    // above the node's own term, the node no longer has a leader, and is free to vote. Most vote
-    // requests are not counted here, because a node that has a leader ignores them (see
-    // on_receive()).
+    // The highest term in the messages that have arrived since the node's previous step. A term
+    // above the node's own shows that its leader is out of date, which allows the node to vote for
+    // another one. Vote requests usually do not raise this value, because a node with a live leader
+    // ignores them (see on_receive()).
     Term told_term;
-    // Used only while this node is the leader. For each follower: when the leader sent the newest
-    // message that the follower has answered, by the leader's clock. The leader must step down if
-    // too few of these times are recent.
+    // Used only while this node is the leader. Holds the time of the last contact with each
+    // follower, by the leader's clock. When a follower answers a message, the time at which that
+    // message was sent counts as a contact. The leader must step down if too few are recent.
     std::vector<Time> answered;
     // For a leader: the followers that have reported a full disk in their newest answer. There is
     // one bit for each node, and bit 0 stands for node 1.
     uint32_t full = 0;
-    // The group's members as a bit mask, in which node N has the bit 1 << N. meet_members()
-    // compares the mask with the current members to find the new ones, and then updates it. Used
-    // only while the node leads.
+    // The members that this leader had when they were last examined, as a bit mask: node N has the
+    // bit 1 << N. A member that is missing from the mask has just joined. Used only while the node
+    // leads.
     uint32_t members = 0;
-    // The followers that were known to have a full disk after the leader's previous step (a copy of
-    // `full`). The check that a leader accepts no writes without room on a quorum uses this older
-    // value, because the leader makes that decision at the beginning of a step.
+    // A copy of `full` from the end of the leader's previous step. A leader must refuse writes if
+    // too many disks are full. But it decides this before it handles the answers that have just
+    // arrived, so its decision must be checked against this older value.
     uint32_t full_before = 0;
     // The followers that have reported a damaged log since this node became leader, with bit 0 for
-    // node 1. The leader ignores their answers until they are repaired. This oracle cannot tell
-    // when a repair ends, so it accepts both: the leader may count their answers, or ignore them.
+    // node 1. A leader ignores a follower's answers until the damage is repaired, but this class
+    // cannot see when that happens. So it lets the leader either count or ignore these followers.
     uint32_t damaged = 0;
-    // The node's writes that are not durable yet, oldest first. Each pair holds the write's serial
-    // number, and its start time on the node's clock. The list is used to check that a leader steps
-    // down if a write takes too long.
+    // The node's disk writes that are not durable yet, oldest first. Raft numbers its writes, and
+    // each pair holds a write's number and its start time on the node's clock. This class checks
+    // that a leader steps down if its disk hangs, so that a healthy node can take over.
     std::deque<std::pair<uint64_t, Time>> persisting;
-    // The number of the node's newest write that this class has seen. The node reports the same
-    // number in several steps, so only a higher number adds a write to the queue `persisting`.
+    // Raft numbers its disk writes 1, 2, 3 and so on. This is the highest number that this class
+    // has seen from the node. When the node reports a higher one, it has begun a new write.
     uint64_t persist_number = 0;
   };
 
@@ -143,8 +145,9 @@ class NeedlessElections {
   // for the node with id N. The candidate may begin an election only if these nodes and the
   // candidate form a quorum.
   std::map<Candidacy, uint32_t> pre_votes_;
-  // The candidates that a leader has asked to take over, each with the term of its election. Such a
-  // candidate needs no pre-votes, and even nodes that still hear from the leader may vote for it.
+  // The nodes to which a leader has handed over leadership, each with the term of the resulting
+  // election. Such a node may skip the pre-vote (the trial round before an election). The others
+  // may vote for it even if they still hear from the leader.
   std::set<Candidacy> asked_for_;
 };
 

@@ -80,10 +80,10 @@ void SessionOracle::remove_expired() {
   for (const auto& [name, key] : keys_) due_ = std::min(due_, key.forgotten_at);
 }
 
-// Returns true if the nodes should accept the new idempotency key in `command`. They refuse the key
-// if the client's address has reached its own limit. They also refuse it if the address already has
-// as many keys as the table has free places. Keys that only ask for an outcome are counted apart
-// from the keys of commands.
+// Returns true if the nodes should accept the new idempotency key in `command`. The nodes store a
+// limited number of keys, and one client address must not use up all the room. So an address must
+// have fewer keys than its own limit, and fewer keys than there are free places left. Requests that
+// only ask "was my command executed?" also store keys. An address has a separate quota for these.
 bool SessionOracle::has_room_for(const LogCommand& command) const {
   if (keys_.size() >= command.key_count_max) return false;
   if (command.origin == Origin(0)) return true;

@@ -60,13 +60,14 @@ class SessionOracle {
   // The index of the last log entry that this class has read.
   LogIndex index_;
   LogTime now_;
-  // No session or idempotency key expires before this time. So the search for expired ones can be
-  // skipped until the timestamps in the log pass this time.
+  // Sessions and idempotency keys expire according to the timestamps in the log. None of them
+  // expires before due_, so there is no need to search for expired ones until a timestamp exceeds
+  // due_.
   LogTime due_{UINT64_MAX};
   // The sessions that should be open after the log entry at index_, by session number.
   std::map<uint64_t, Session> sessions_;
-  // All idempotency keys that the nodes should remember after the entry at index_. A key identifies
-  // a request, so that a repeated request is not executed twice.
+  // All idempotency keys that a node should remember once it has applied the log up to index_. A
+  // key identifies a request, so that a repeated request is not executed twice.
   std::map<Bits128, Key> keys_;
 };
 

@@ -69,9 +69,9 @@ class SharedDisk final : private DiskClient {
 
    private:
     std::string path(std::string_view file) const { return prefix_ + std::string(file); }
-    // Returns a unique number that identifies a call to the shared disk. The caller's own number,
-    // `token`, is not unique, because another Raft group on this disk may have chosen it too.
-    // Remembers the caller and `token`, so that on_disk_done() can pass the result back.
+    // Returns a unique token to pass to the shared disk in place of the caller's `token`. This is
+    // needed because two Raft groups on one disk may choose the same token. Saves the caller and
+    // its original token, so that on_disk_done() can pass the result back.
     DiskToken remember(DiskToken token) {
       whole_.calls_[++whole_.call_count_] = {client_, token};
       return whole_.call_count_;

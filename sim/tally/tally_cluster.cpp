@@ -56,10 +56,10 @@ void TallyCluster::after_step(Host& stepped) {
 }
 
 void TallyCluster::before_new_disk(const Host& host) {
-  // This host is about to get a new data directory, with a new id. First tell the current id to
-  // every node that can reach the host, so that these nodes will notice the change. Real nodes
-  // would already know it, because they exchange ids when they connect. Simulated nodes learn ids
-  // only from messages, and two followers may never have exchanged any.
+  // Nodes notice that a peer has lost its disk because the id of its data directory changes. So
+  // they must know the old id. Real nodes exchange ids when they connect. Simulated nodes learn ids
+  // only from messages, and two followers may never have exchanged a message. So before this host
+  // loses its disk, tell its id to every node that can reach it.
   for (const auto& other : hosts_) {
     const bool can_connect = other.get() != &host && other->has_node() && host.has_node() &&
                              !env_.network.is_cut(host.number(), other->number()) &&
@@ -86,9 +86,10 @@ std::optional<std::vector<Member>> TallyCluster::next_members(
   std::vector<Member> next = next_step(leader, fault, targets);
   if (next == leader.members().list()) return std::nullopt;
   const TallyHost& host = host_at(leader.number());
-  // Fill in missing ids of data directories, as far as the leader knows them. A real leader does
-  // the same when it changes the members. The group's original members lack these ids, because they
-  // were listed before the nodes first met.
+  // Each member is listed with the random id of its data directory. The group's original members
+  // have 0 instead, because their ids were unknown when the group was configured. Fill in the ids
+  // that the leader has learned since then. A real leader does the same when it changes the
+  // members.
   for (Member& member : next) {
     if (member.directory_id != 0) continue;
     member.directory_id =

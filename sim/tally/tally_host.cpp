@@ -15,7 +15,8 @@
 namespace tally::sim {
 namespace {
 
-// Returns one text for each client request in the log entry, in the same format as request_text().
+// Returns a readable description of each client request in the log entry. request_text() creates
+// the descriptions.
 std::vector<std::string> command_texts(const Entry& entry, const Workload& workload) {
   std::vector<std::string> texts;
   if (entry.type != EntryType::kCommand) return texts;
@@ -211,9 +212,10 @@ std::string TallyHost::lose_write() {
 const Member* TallyHost::find_in(const Members& members) const {
   const Member* member = members.find(id());
   if (member == nullptr) return nullptr;
-  // A matching node id is not enough, so also compare the ids of the data directories. A host that
-  // has lost its disk runs a new node with the same node id, and `member` may still describe the
-  // old node. If `member` has the directory id 0, it describes the host's original node.
+  // A host that has lost its disk runs a new node, with the same node id but a new data directory.
+  // `member` may still describe the old node, so also compare the ids of the data directories. (The
+  // group's original members are listed with directory id 0, which matches only a host's first
+  // node.)
   const bool is_same =
       is_listed_node(member->directory_id, directory_id(), /*was_added=*/disk_number_ > 0);
   return is_same ? member : nullptr;
@@ -249,7 +251,8 @@ bool TallyHost::request_members(std::vector<Member> members, std::string& refusa
 
 // Returns the node's current priority for becoming the leader. The priorities change at random
 // during a run, to test that a leader hands over to a voter with a higher priority. They stop
-// changing at the time `duration_ms`, so they are fixed during the final test of progress.
+// changing after the first `duration_ms` of the run, because the simulator then stops the faults
+// and tests whether the nodes make progress.
 uint64_t TallyHost::priority() const {
   const int64_t period_ms = env_.params.raft().priority_ms();
   if (period_ms == 0) return RaftConfig().priority;
@@ -260,8 +263,9 @@ uint64_t TallyHost::priority() const {
   return scale(bits, 4);
 }
 
-// Doubles some of the node's limits, chosen at random, and resets the others. An operator can
-// change the limits of a running node, so nodes with different limits must still agree.
+// Sets each of the node's limits, at random, to its configured value or to twice that value. This
+// imitates an operator who changes the limits of a running node. Nodes with different limits must
+// still reach the same state.
 void TallyHost::change_limits() {
   const Duration period = ms(env_.params.raft().limits_ms());
   if (period == Duration(0) || env_.queue.now() < limits_due_at_) return;
@@ -336,8 +340,8 @@ std::string TallyHost::entry_text(LogIndex index) const {
 }
 
 // Returns a text for the trace about the entries that the node has just proposed, such as "proposes
-// entry 7", followed by the entry's commands. `causes` is the text that the same trace line already
-// contains. Commands that appear there are not repeated.
+// entry 7", followed by the entry's commands. `causes` is the beginning of the trace line, which
+// says why the node ran. Commands that `causes` already mentions are left out.
 std::string TallyHost::proposals_text(const std::string& causes) const {
   const Log& log = node_->raft().log();
   std::string text;

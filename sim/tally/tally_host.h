@@ -1,6 +1,5 @@
-// TallyHost is a simulated computer on which one of Tally's own nodes runs. It creates the node
-// from the parameters of the run, and passes the node's messages and disk writes to the simulator's
-// checks.
+// TallyHost is a simulated computer that runs one Tally node. It creates the node from the
+// parameters of the run, and passes the node's messages and disk writes to the simulator's checks.
 #pragma once
 
 #include <cstdint>
@@ -32,15 +31,15 @@ class TallyHost final : public Host, private tally::Network {
   TallyHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
             LocalReads* local_reads = nullptr);
 
-  // Makes is_damaged() false if the node has recovered completely from the damage to its disk. As
-  // long as is_damaged() is true, call this after every wake-up of the node.
+  // Marks the host as no longer damaged if its node has recovered completely from a disk fault. As
+  // long as is_damaged() is true, call this each time that the node has handled an event.
   void settle_damage();
   // Returns true if this host's disk has ever silently lost a write. The node may then lack log
   // entries that it has acknowledged, and the simulator must not report this as a bug in the node.
   bool has_lost_write() const { return lost_index_ != LogIndex(0); }
-  // Returns the number of a write to the log (a batch) that is known to have reached this node's
-  // disk. When the node starts, it looks for this batch. If the batch is missing, the node knows
-  // that it has lost data.
+  // A node writes its log in numbered batches. Returns a batch number that this node's log has
+  // certainly reached. The node is given this number when it starts. If its log ends at an earlier
+  // batch, the node knows that it has lost data.
   uint64_t known_batch() const { return known_batch_; }
   // The id of the node's data directory. It changes when the fault NEW_DISK replaces the directory.
   uint64_t directory_id() const { return directory_id_; }
@@ -98,14 +97,16 @@ class TallyHost final : public Host, private tally::Network {
   // id of the data directory is computed from this number.
   uint64_t disk_number_ = 0;
   uint64_t directory_id_ = 0;
-  // The number of the newest batch of log entries that was ever written to this host's disk.
+  // The log is written in numbered batches. This is the number of the latest batch that became
+  // durable, even if a fault has since destroyed that batch.
   uint64_t newest_batch_ = 0;
-  // The number of a batch of log writes that the node is known to have made. If its log ends before
-  // this batch after a restart, the node has lost data.
+  // A batch number that the log has certainly reached. The node is given this number when it
+  // starts. If its log ends at an earlier batch, the node knows that it has lost data.
   //
-  // A real node learns this number from its peers, whose knowledge is often out of date. To imitate
-  // this, the simulator keeps the number low: 0 before the first sync, and 1 afterwards. It raises
-  // the number to newest_batch_ only when a fault wipes the disk or restores an old copy.
+  // In a real cluster, the peers remember this number for the node, but their value is often out of
+  // date. To imitate this, the simulator uses the lowest possible value: 1, or 0 before the first
+  // sync. Only a fault that wipes the disk or restores an old copy raises it to newest_batch_,
+  // because the node could not otherwise notice the loss.
   uint64_t known_batch_ = 0;
 };
 

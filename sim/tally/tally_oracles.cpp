@@ -76,14 +76,14 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const Media before = std::move(watched.media);
-  // The term and the vote that the node must still have after the restart: the last ones that it
-  // made durable. If disk damage has made the node forget them, compare with the values from before
-  // the damage. They matter again if the node now restarts from an undamaged copy of its disk.
+  // The restarted node must still have the last term and vote that it made durable. If disk damage
+  // destroyed them earlier, expect the term and vote from before the damage. The node may have
+  // these again, because its disk may have been restored from an undamaged copy.
   const HardState& promised = watched.votes_lost ? watched.lost.hard_state : before.hard_state;
-  // The restarted node must still know for whom it has voted. If disk damage has destroyed the
-  // vote, the placeholder kForgottenVote is just as good, because it stops the node from voting
-  // again in that term. The repair of the damage leaves this placeholder behind, so a node that
-  // crashed right after its repair can start with it.
+  // The restarted node must still know for whom it has voted, so that it does not vote twice in one
+  // term. There is one exception. If disk damage has destroyed the vote, the node's repair stores
+  // kForgottenVote instead, which also prevents a second vote. So accept that value from a node
+  // that crashed right after its repair.
   const NodeId vote = raft.hard_state().voted_for;
   const bool keeps_vote = promised.voted_for == kNoNode || promised.voted_for == kForgottenVote ||
                           vote == promised.voted_for ||
@@ -107,16 +107,17 @@ void TallyOracles::on_start(const TallyHost& host) {
     }
   } else {
     check_kept(host, before);
-    // The node may have been repairing a damaged log before this restart. If its disk was replaced
-    // by an intact copy in the meantime, it has all its lost entries again, and the repair is over.
+    // Before this restart, the node may have been fetching lost entries to repair a damaged log. If
+    // its disk has since been restored from an intact copy, the entries are back, and the repair is
+    // over.
     if (watched.repairing && has_entries(host, watched.lost.terms)) {
       watched.repairing = false;
       watched.lost.terms.clear();
     }
   }
-  // Do not clear `repairing` here, even if the node has finished repairing its damaged log. Leave
-  // that to after_step(), which also checks that the repair has brought back all necessary log
-  // entries.
+  // `watched.repairing` is our own record that the node is repairing a damaged log. Do not clear it
+  // here, even if the node has finished. after_step() clears it, and then also checks that the
+  // repair has brought back all necessary log entries.
   watched.repairing |= raft.is_repairing();
   watched.votes_lost = raft.votes_lost();
   watched.media = Media{raft.hard_state(), committed_terms(raft.log().base_index())};
@@ -170,8 +171,8 @@ bool TallyOracles::has_entries(const TallyHost& host, const std::vector<Term>& t
   return true;
 }
 
-// Detects the end of a node's repair. Then checks that the node has every entry that was committed
-// when the repair began.
+// A node repairs a damaged log by getting the lost entries from the leader. If the repair has just
+// ended, this function checks that the node has every entry that was committed when it began.
 // REQUIRES: watched.repairing
 void TallyOracles::check_repair(const TallyHost& host, Watched& watched) {
   if (host.node().raft().is_repairing()) return;
@@ -198,10 +199,11 @@ std::vector<Term> TallyOracles::committed_terms(LogIndex last) const {
   return terms;
 }
 
-// Called when a snapshot has replaced the beginning of the node's log. Checks that the snapshot
-// ends with a committed entry. Later checks still need the terms and hashes of the replaced
-// entries. So this function copies them into `watched` from ledger_, the list of all committed
-// entries.
+// Called when the node has replaced its oldest log entries with a snapshot. Checks that the
+// snapshot ends with a committed entry.
+//
+// Also updates `watched`, our record of the node. Later checks compare logs by the terms and hashes
+// of their entries, so those of the replaced entries are copied from the list of committed entries.
 void TallyOracles::begin_log(const TallyHost& host, Watched& watched) {
   const EntryMark& base = host.node().raft().log().base();
   const uint64_t count = base.index.value();
@@ -246,15 +248,15 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
   nodes_[host.number()] = std::move(fresh);
 }
 
-// Returns what this class remembers about the node `member`. Several nodes can have had the same
-// id, because a node that loses its disk is replaced by a new one with that id. If `member` refers
-// to a replaced node, returns the data of that old node.
+// Returns what this class remembers about the node `member`. A node that loses its disk is replaced
+// by a new node with the same node id, but with another data directory. So `member.directory_id`
+// decides whether the result describes the current node or an earlier one.
 const TallyOracles::Watched& TallyOracles::watched_as(const Member& member) const {
   const Watched& newest = nodes_[member.id.value() - 1];
   for (const Watched& earlier : newest.earlier) {
-    // Each node that has run on this host had its own data directory, so compare the directory ids.
-    // The group's original members are listed with the id 0. So 0 matches the host's oldest node,
-    // which comes first in this loop.
+    // `earlier` is a node that ran on this host until it lost its disk. The directory id tells
+    // whether `member` means this node. The id 0 stands for the host's very first node, which this
+    // loop visits first.
     if (member.directory_id == 0 || member.directory_id == earlier.directory_id) return earlier;
   }
   return newest;
@@ -272,11 +274,11 @@ void TallyOracles::undamaged(const TallyHost& host, const std::string& message) 
           fmt::format("{}: {}", name_of(host), message));
 }
 
-// Called when disk damage has made the node forget its votes. The simulator's checks then forget
-// some of them too: the node's votes for itself in terms that no other node has reached.
+// Called when disk damage has made the node forget its votes. Removes the votes that nobody relies
+// on from our record, `watched.votes`.
 //
-// For example, the node has voted for itself in term 5, while all others are still in term 4.
-// Nobody relies on this vote, so it is not a violation if the node later votes for another
+// For example, the node has voted for itself in term 5, while all other nodes are still in term 4.
+// No other node has reached term 5, so it is not a violation if the node later votes for another
 // candidate in term 5.
 void TallyOracles::forget_candidacy(const TallyHost& host, Watched& watched) {
   Term reached;
@@ -338,8 +340,7 @@ void TallyOracles::on_media(uint32_t host, std::string_view bytes) {
 void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
   Watched& watched = nodes_[host.number()];
   // While a node's damaged log is being repaired, the node must not vote or acknowledge entries.
-  // The repair may have ended just before this message was sent, so first let check_repair() update
-  // `watched.repairing`.
+  // The flag is tested twice because check_repair() clears it if the repair has just ended.
   if (watched.repairing) check_repair(host, watched);
   if (watched.repairing) check_silence(host, envelope.message);
   Term term_shown;
@@ -386,8 +387,9 @@ void TallyOracles::check_silence(const TallyHost& host, const Message& message) 
   }
 }
 
-// Called when a message reveals that the node votes for `candidate` in `term`. Checks that the node
-// has not voted for another candidate in this term, and that the vote is durable.
+// Called when the node sends a vote for `candidate` in `term`. A request for votes counts as a vote
+// for the node itself. Checks that the node has not voted for another candidate in this term, and
+// that the vote is durable.
 void TallyOracles::check_vote_shown(const TallyHost& host, Watched& watched, Term term,
                                     NodeId candidate) {
   const auto [vote, added] = watched.votes.emplace(term, candidate);
@@ -406,18 +408,17 @@ void TallyOracles::check_vote_shown(const TallyHost& host, Watched& watched, Ter
 }
 
 // Called when the leader asks the node `to` to take over. Checks that the leader's whole log is
-// durable on that node. Otherwise, the node could lose the election. Or it could win, and then
-// overwrite the uncommitted entries that it lacks, although clients are waiting for them.
+// durable on that node. Otherwise, the node could lose the election. If it lacks only uncommitted
+// entries, it could also win and overwrite them, although clients are waiting for these entries.
 void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
-  // A leader that has been removed from the group may hand over to a node that still lacks entries,
-  // so do not check it. Such a leader steps down as soon as its removal is committed, and cannot
-  // wait for its successor to catch up.
+  // Skip the check if the leader has been removed from the group. Such a leader steps down as soon
+  // as its removal is committed, so it cannot wait for its successor to catch up.
   const Members& members = host.node().raft().members();
   const Member* member = members.find(to);
   if (!members.is_voter(host.id()) || member == nullptr) return;
   const Watched& chosen = watched_as(*member);
-  // Do not check the log of the chosen successor `to` if a disk fault may have destroyed entries in
-  // it. The leader cannot know that entries were lost after `to` had acknowledged them.
+  // Do not require `to` to have the leader's whole log if a disk fault may have destroyed entries
+  // on `to`. The leader cannot know that entries were lost after `to` had acknowledged them.
   if (chosen.repairing || chosen.lost_write) return;
   const Log& log = host.node().raft().log();
   const std::vector<Term>& terms = chosen.media.terms;
@@ -437,8 +438,9 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
   if (match == 0) return;
   const std::optional<SnapshotId>& snapshot = host.node().raft().snapshot();
   if (snapshot && reply.match_index <= snapshot->last.index) {
-    // The node may have replaced its snapshot with a newer one since it created this reply. So
-    // accept any durable snapshot that covers the entries up to `reply.match_index`.
+    // The acknowledged entries are in a snapshot, so check that a snapshot with these entries is
+    // durable. Any such snapshot will do, because the node may have switched to a newer one since
+    // it created the reply.
     const bool is_covered = host.disk().has_media_file(
         [&](const std::string& name) { return snapshot_index(name) >= reply.match_index; });
     if (is_covered) return;
@@ -447,10 +449,9 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
                         name_of(host), match, snapshot->last.index.value()));
     return;
   }
-  // Find the term of the last entry that the node acknowledges in `reply`. Normally, it can be read
-  // from the node's log. But if the node has entered a newer term since it created the reply, the
-  // new leader may have overwritten the entry. In that case, use `watched.terms`, which still holds
-  // the terms of the old entries.
+  // Find the term of the last entry that `reply` acknowledges. Normally, read it from the node's
+  // log. But if `reply` is from an earlier term, a new leader may have overwritten the entry since
+  // then. In that case, use `watched.terms`, our copy of the entries' terms from before the change.
   const Raft& raft = host.node().raft();
   Term claimed;
   if (reply.term < raft.term()) {
@@ -606,13 +607,13 @@ MemberChanges TallyOracles::member_changes() const {
   return result;
 }
 
-// Returns true if the node may begin an election (§4.2.2). For this, it must be a voter in at least
-// one of these lists of members:
-// - The newest list that the node knew to be committed before this step.
+// Returns true if the node may begin an election (Raft thesis §4.2.2). For this, it must be a voter
+// in at least one of these lists of members:
+// - The newest list that the node knew to be committed before the current event.
 // - Any later list in its log.
 //
-// A host that loses its disk starts a new node with the same id. The new node does not inherit the
-// old node's place in these lists.
+// A matching node id in a list is not enough. The id may refer to an earlier node on the same host,
+// which has lost its disk.
 bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const auto& [since, members] = watched.members_at[i];
@@ -640,8 +641,8 @@ bool TallyOracles::are_quorum(const std::vector<NodeId>& ids) const {
 
 // Checks the timestamp of an entry that appears in a log for the first time. Timestamps must
 // advance about as fast as the simulated time. For example, an entry that was created 100 ms after
-// the previous one should have a timestamp about 100 ms later. The difference may be smaller only
-// after a change of leader, because timestamps do not count the time without a leader.
+// the previous one should have a timestamp about 100 ms later. Timestamps may advance by less only
+// if the leader has changed in between, because they stand still while there is no leader.
 void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const Placed& entry) {
   const Raft& raft = host.node().raft();
   const std::vector<Placed>& earlier = placed_[index.value() - 2];
@@ -660,9 +661,9 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
   if (advanced > passed + drift + (entry.jumped - before->jumped).count()) {
     return violate("log time", "log time runs ahead of the clocks", told());
   }
-  // Also check that the timestamps in the log do not advance more slowly than true time. This
-  // applies only if the same leader wrote both entries, because the timestamps leave out any time
-  // during which there was no leader.
+  // Also check that the timestamps do not advance more slowly than true time. This applies only if
+  // one leader wrote both this entry and the previous one. A new leader continues counting from the
+  // last timestamp in its log, so the time without a leader is left out.
   const bool same_leader =
       entry.term == before->term && raft.is_leader() && raft.term() == entry.term;
   if (same_leader && advanced < passed - drift) {
@@ -670,9 +671,9 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
   }
 }
 
-// Checks that a quorum has voted for this new leader. This is needed only after the members have
-// changed or a node has lost its disk. Until then, the voters are always the same, so it is enough
-// to check that none of them votes twice in a term.
+// Checks that a quorum has voted for this new leader. The check is skipped until the members change
+// or a node loses its disk. With fixed voters, any two quorums share a voter. So a second leader
+// would need a node that votes twice in a term, and check_vote_shown() detects that.
 void TallyOracles::check_elected(const TallyHost& host, const Watched& watched) {
   const bool is_first_group = std::all_of(nodes_.begin(), nodes_.end(),
                                           [](const Watched& each) { return each.earlier.empty(); });
@@ -719,9 +720,9 @@ void TallyOracles::check_leader(const TallyHost& host, Watched& watched) {
           {}, {}, LogIndex(count));
 }
 
-// Returns true if the entry is durable on this node's disk. While the node is repairing a damaged
-// log, the entries that it has lost count as durable, too. The leader may not know of the loss yet,
-// so it is allowed to rely on them.
+// Returns true if the entry is durable on this node's disk. Also returns true if disk damage has
+// destroyed the entry, and the node is still repairing its log. The leader may not know of the loss
+// yet, so it is not a bug if the leader counts this node when it commits the entry.
 bool TallyOracles::holds(const Watched& watched, LogIndex index, Term term) {
   const auto held = [&](const std::vector<Term>& terms) {
     return index.value() <= terms.size() && terms[index.value() - 1] == term;
@@ -740,8 +741,8 @@ std::vector<NodeId> TallyOracles::media_holders(LogIndex index, Term term) const
 // Returns true if the entry with this index and term is durable on a quorum.
 //
 // If a later entry changes the members, a quorum of either the old or the new members is enough.
-// The old members count because the leader may have committed the entry just before it began the
-// change.
+// The leader may have committed the entry with the old members just before it began the change, or
+// with the new members afterwards.
 bool TallyOracles::is_on_quorum(const Watched& watched, LogIndex index, Term term) const {
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const LogIndex since = watched.members_at[i].index;
@@ -801,9 +802,9 @@ void TallyOracles::check_commit(const TallyHost& host, Watched& watched) {
   watched.commit_index = commit;
 }
 
-// Called when a leader has answered reads without asking a quorum, because it holds a lease. The
-// lease promises that no newer leader commits anything for a while. So it is a violation if another
-// node has a higher commit index.
+// Called when a leader has answered reads without asking a quorum, because it holds a lease. Until
+// the lease ends, no newer leader may commit anything. So this leader must know of every committed
+// entry, and it is a violation if another node has a higher commit index.
 void TallyOracles::check_lease(const TallyHost& host) {
   const Node& node = host.node();
   const LogIndex known = node.raft().commit_index();

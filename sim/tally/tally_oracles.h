@@ -74,10 +74,10 @@ class TallyOracles final : public Oracles {
 
   // Call this when the host's node has started.
   void on_start(const TallyHost& host);
-  // Asks for permission to remove `entries` silently from the host's disk, as a simulated fault.
-  // Permission is given only if each entry is also durable on a quorum of other nodes. In this
-  // case, the function records the entries as lost and returns true. The caller must then really
-  // remove them.
+  // Call this before simulating a disk that loses `entries` without reporting an error. Returns
+  // true if the loss is harmless, because each entry is also durable on a quorum of other nodes. In
+  // this case, the function records the entries as lost, and the caller must remove them from the
+  // disk.
   bool may_lose(uint32_t host, const std::vector<Entry>& entries);
   // Call this when the host has lost its data directory, before it starts a new node with an empty
   // one.
@@ -93,10 +93,11 @@ class TallyOracles final : public Oracles {
   void on_gone(const TallyHost& host, NodeId gone) { needless_elections_.on_gone(host, gone); }
   // Call this before a message from the host's node is sent.
   void on_send(const TallyHost& host, const Envelope& envelope);
-  // Call this for each write that a sync has made durable on the host's disk, in the order of the
-  // writes. This class decodes `bytes` to learn which log entries, terms and votes are durable.
+  // Call this when a write to the host's disk has become durable. Report the writes in their
+  // original order. This class decodes the written `bytes` to learn which log entries, terms and
+  // votes are durable.
   void on_media(uint32_t host, std::string_view bytes);
-  // Call this each time that the host's node has run.
+  // Call this each time that the host's node has handled an event, such as a message or a timer.
   void after_step(const TallyHost& host);
 
   // These functions implement the interface Oracles.
@@ -116,17 +117,17 @@ class TallyOracles final : public Oracles {
     LogTime log_time;
     // The virtual time at which the entry was first seen in a log.
     VirtualTime seen_at;
-    // The sum of all forward clock jumps, on all hosts, that faults had caused before the entry was
-    // first seen. A leader takes log_time from its clock, so check_log_time() must allow for these
-    // jumps.
+    // How far the clocks of all hosts had jumped forward in total, at the time `seen_at`. Simulated
+    // faults cause these jumps. A leader takes log_time from its clock, so check_log_time() must
+    // allow for them.
     Duration jumped;
   };
   struct Committed {
     Term term;
     // A hash over this entry and all entries before it.
     uint64_t chain;
-    // The term that the first node to commit this entry was in at the time. It can be later than
-    // the entry's own term, because a new leader also commits older entries.
+    // The term in which this entry was first committed. It can be later than the entry's own term,
+    // because a new leader also commits older entries.
     Term committed_in;
   };
   // The durable content of a host's disk, derived from the syncs that have completed.
@@ -140,7 +141,7 @@ class TallyOracles final : public Oracles {
     LogIndex index;
     Members members;
   };
-  // A change of the members that a leader has begun.
+  // A membership change that a leader has begun.
   struct Change {
     LogIndex index;
     Term term;
@@ -180,10 +181,10 @@ class TallyOracles final : public Oracles {
     // How many entries were committed when the node began to repair its damaged log. The node must
     // have all of them when the repair ends.
     uint64_t repair_needs = 0;
-    // What was durable on the node's disk before the disk was damaged. Until the node has repaired
-    // its log, the simulator's checks treat these entries as if it still had them. The reason is
-    // that the node may have acknowledged them, and the leader may commit them before it learns of
-    // the damage.
+    // The log entries, term and vote that were durable on the node's disk before it was damaged.
+    // The node may have acknowledged the entries, so the leader may commit them before it learns of
+    // the damage. The checks therefore count the entries as durable until the node has repaired its
+    // log.
     Media lost;
     // True if damage to the node's disk has destroyed its stored term and vote. The node must not
     // vote until it has repaired its log with the leader's help.
@@ -191,9 +192,9 @@ class TallyOracles final : public Oracles {
     // True if the host's disk has ever silently lost a write. The simulator then does not count it
     // as a bug if the node lacks entries that it has acknowledged.
     bool lost_write = false;
-    // What this class has recorded about the nodes that ran on this host before, oldest first. A
-    // host gets a new node each time that it loses its disk. The checks still need the old node's
-    // record, because that node remains a member until the group removes it.
+    // When a host loses its disk, a new node replaces the node that ran on it. These are the
+    // records of this host's replaced nodes, oldest first. The checks still need them, because a
+    // replaced node remains a member until the group removes it.
     std::vector<Watched> earlier;
   };
 
@@ -248,9 +249,8 @@ class TallyOracles final : public Oracles {
   std::vector<MembersAt> committed_members_;
   // Every membership change that a leader has begun, oldest first.
   std::vector<Change> changes_;
-  // A summary of the state that every node must have after applying a certain log entry. It is
-  // copied from the first node that the simulator sees with its log applied exactly up to this
-  // entry.
+  // A summary of the state that every node must have after applying a certain log entry. The first
+  // node that is seen with this applied index provides the values. Later nodes must match them.
   struct StateAfterEntry {
     NodeId node;  // kNoNode if this class has never seen a node in exactly this state
     uint64_t state_hash = 0;

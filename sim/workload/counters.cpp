@@ -18,15 +18,15 @@
 namespace tally::sim {
 namespace {
 
-// An increment of this size brings a counter close to the limit of int64_t. It must be a multiple
-// of the other increments, which are 1, 10 and 100. The linearizability checker's fast search works
-// only if each size divides the next larger one, and its slow search might not reach a verdict.
+// An increment by this amount brings a counter close to the limit of int64_t. The amount must be a
+// multiple of the other amounts (1, 10 and 100). Otherwise, the linearizability checker cannot use
+// its fast search, and its slow search might not reach a verdict.
 constexpr int64_t kEdgeDelta = 9'223'372'036'854'775'800;
 
 // The kinds of random choices that this workload makes, such as the size of an increment (kDelta).
-// Each kind passes its own number to draw() (core/draw.h), and so gets independent random values.
-// The numbering has gaps, because sim/world/sim_clients.cpp uses the other numbers for its own
-// choices.
+// The enum value is hashed into the random number, so different kinds of choices are independent.
+// The gaps in the numbering are values that the simulated clients use for their own choices (see
+// sim/world/sim_clients.cpp).
 enum Aspect : uint64_t {
   kName = 3,
   kDelta = 4,
@@ -35,9 +35,8 @@ enum Aspect : uint64_t {
   kBounded = 10,
   kEdge = 11,
 };
-// Passed to bits() to choose random properties of the counters, such as their bounds. bits()
-// normally gets a number that identifies the client for which it makes a random choice. The
-// counters belong to no client, so they use this number, which is too high for any real client.
+// A fake client number, too high for any real client. The random function bits() needs a client
+// number, but some random choices belong to no client, such as the bounds of a counter.
 constexpr uint64_t kNameKey = 1'000'000;
 
 Increment increment_of(const ClientOperation& operation) {
@@ -118,9 +117,9 @@ Operation::Status CounterWorkload::record(const OperationId& id, const ClientOpe
                                           Ending ending) {
   std::string_view reply = ending.reply;
   const CounterAnswer answer = take_answer(reply);
-  // A pipelined command is an increment followed by a read. The command as a whole ends with kOk
-  // even if the increment was refused. The history must record such an increment as rejected, so
-  // look at the increment's own answer.
+  // If the client sent an increment and a read together in one command (PIPELINED), the status is
+  // kOk even if the increment was rejected. The history must show the rejection, so look at the
+  // increment's own answer.
   const bool pipelined = operation.manner() == ClientOperation::PIPELINED;
   const bool refused = pipelined && answer.error != CounterAnswer::Error::kNone;
   if (ending.status == Operation::Status::kOk && refused) {

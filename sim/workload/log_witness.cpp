@@ -18,13 +18,13 @@
 namespace tally::sim {
 namespace {
 
-// An argument for draw() that says "this random number chooses a client's command". It must differ
-// from the values in sim/world/sim_clients.cpp, or two of a client's choices would use the same
-// random number.
+// This constant is hashed into the random number that chooses a client's command. The clients'
+// other random choices use other constants (see sim/world/sim_clients.cpp). With equal constants,
+// two choices would get the same random number.
 constexpr uint64_t kCommandAspect = 4;
 
-// After the run, the log is replayed to find the correct answers. This is the correct answer to one
-// command.
+// The answer that a client should have got for one command. It is found by replaying the log after
+// the run.
 struct Executed {
   OperationId id;
   Ending answer;
@@ -178,8 +178,8 @@ std::string LogWitness::text_of(const Seen& seen) const {
                      ending.return_ns ? ms_text(*ending.return_ns) : "?");
 }
 
-// Returns what `tallysim explain` needs to find this operation in the trace: its client, its times
-// and its text.
+// Returns what `tallysim explain` needs to find this operation in the trace: the client, the times
+// at which the operation began and ended, and the request as the trace prints it.
 InvolvedRequest LogWitness::involved(const Seen& seen) const {
   const std::string text = request_text(seen.operation);
   return {client_of_lane(seen.id.lane), seen.ending.invoke_ns, seen.ending.return_ns,
@@ -251,9 +251,9 @@ void LogWitness::check_command(const OperationId& id, const Ending& expected, Or
 void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
                        RunResult& /*result*/) {
   if (oracles.violation()) return;
-  // Sort the queries by the index of the last log entry that their answer includes. Queries with
-  // the same index have seen the same state. Sort those by their start times, so that their order
-  // agrees with real time.
+  // Sort the queries by how far the answering node had applied the log. Queries with the same
+  // applied index have seen the same state, so sort them by start time. Their order then agrees
+  // with real time.
   std::sort(queries_.begin(), queries_.end(), [](const Seen& a, const Seen& b) {
     return std::tuple(a.ending.index, a.ending.invoke_ns, a.id) <
            std::tuple(b.ending.index, b.ending.invoke_ns, b.id);

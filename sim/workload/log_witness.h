@@ -61,8 +61,8 @@ class LogWitness final : public Workload {
     OperationId id;
     ClientOperation operation;
     Ending ending;
-    // After the run, the log is replayed to check the answers. True once this replay has executed
-    // the command. A second execution is a violation. Not used for queries.
+    // True once the command has been executed while the log is replayed after the run. A second
+    // execution is a violation. Not used for queries.
     bool executed = false;
   };
 

@@ -111,9 +111,9 @@ class RecordsModel final : public StateMachine {
       }
       std::istringstream stream(plain);
       stream >> verb >> table;
-      // The next word is the record's ID with an optional version, such as "host1" or "host1@7". A
-      // request can instead select records by their labels, written in braces. It then has no ID,
-      // so this word is only "@7", or is missing.
+      // Read the record's ID and the optional version, as in "put hosts h1@7". A request may have a
+      // selector instead of an ID, as in "put hosts {env = a}@7". The selector was removed above,
+      // so the next word is then just "@7". Without a version, there is no word to read.
       if (begin == std::string_view::npos || text.substr(end + 1).starts_with('@')) stream >> id;
       const size_t at = id.find('@');
       if (at != std::string::npos) version = std::stoull(id.substr(at + 1));
@@ -216,9 +216,9 @@ std::string draw_command(uint64_t random) {
   };
   const bool by_selector = pick(random, 4, 4) == 0;
   std::string target = by_selector ? "{" + draw_selector(random) + "}" : draw_id(random);
-  // Add "@VERSION" to one command in four. Such a command is refused if the record's version is
-  // newer than VERSION. VERSION is random and below 200, whereas the records' versions keep
-  // growing. So refusals become more frequent later in the run.
+  // Give one command in four a version limit. For example, "h1@50" means "refuse this command if
+  // the version of record h1 is above 50". The limits stay below 200, but versions grow with each
+  // change. So refusals become more frequent later in the run.
   if (pick(random, 5, 4) == 0) target += fmt::format("@{}", pick(random, 6, 200));
   const std::string place = fmt::format("{} {}", draw_table(random), target);
   switch (pick(random, 7, 8)) {

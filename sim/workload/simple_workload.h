@@ -30,11 +30,11 @@ struct SimpleWorkload {
   std::function<std::string(uint64_t random)> query = {};
 
   // Optional: a second, simpler version of your state machine, written independently. The simulator
-  // checks that the clients got the same replies as this model gives. It calls only make_new(),
-  // apply() and read().
+  // checks that the clients got the same replies as this model gives. Only the model's make_new(),
+  // apply() and read() are called.
   //
-  // Without a model, the simulator compares your state machine with itself. It then still notices
-  // if nodes disagree, but not if they all give the same wrong answer.
+  // Without a model, a second instance of your state machine computes the expected replies. The
+  // simulator then still notices if nodes disagree, but not if they all give the same wrong answer.
   std::unique_ptr<StateMachine> model = {};
 
   // Optional functions that turn a command, a query or a reply into readable text for the trace.

@@ -40,8 +40,8 @@ struct OperationId {
   // The lane that executes the operation. A lane is like a thread of a client: it executes one
   // operation at a time, and a client can have several (see sim/world/sim_clients.h).
   uint64_t lane = 0;
-  // The position of the operation among all operations with the same `lane`: 1 for the first, 2 for
-  // the second, and so on.
+  // Counts the operations of one `lane` (one thread of a client): 1 for the first, 2 for the
+  // second, and so on.
   uint64_t sequence = 0;
 
   auto operator<=>(const OperationId&) const = default;
@@ -57,8 +57,8 @@ struct Ending {
   // time. `return_ns` is empty if the operation was still open at the end of the run.
   int64_t invoke_ns = 0;
   std::optional<int64_t> return_ns = {};
-  // For a command, the index of its log entry. For a read, the answer shows the state after the
-  // entry with this index was applied (see ClientResponse::index).
+  // For a command: the index of its log entry. For a read: the index of the last entry that the
+  // node had applied when it answered (see ClientResponse::index).
   LogIndex index = {};
   // What the state machine has answered.
   std::string reply = {};
@@ -82,14 +82,14 @@ class Workload {
   // Chooses the command that the simulator sends at the end of the run, to test whether the nodes
   // can still commit entries. Stores it in `operation`.
   virtual void choose_probe(ClientOperation& operation) const = 0;
-  // Encodes `operation` in the format of the state machine. The client sends the result to the
-  // nodes: as a query if the operation is a read (its field `get` is true), and otherwise as a
-  // command. An implementation can add `id` to a command, in order to recognise the command in the
-  // log.
+  // Returns the bytes that the client sends for `operation`, in the format of the state machine.
+  // They are sent as a query if operation.get() is true, and otherwise as a command.
+  //
+  // An implementation can add `id` to a command, in order to recognise the command in the log.
   virtual std::string request(const OperationId& id, const ClientOperation& operation) const = 0;
-  // Returns a command that an attacker sends in the client's name, while the client executes
-  // `operation`. The nodes must refuse this forged command. It should have a visible effect if they
-  // execute it anyway, so that judge() finds a wrong answer after the run.
+  // Returns a forged command, which an attacker sends in the client's name while the client
+  // executes `operation`. Correct nodes refuse it. Choose a command that changes the state: if a
+  // buggy node executes it, later answers are wrong, and judge() detects the bug.
   virtual std::string forged_command(const ClientOperation& operation) const = 0;
 
   // ---- Judging the answers
@@ -122,9 +122,9 @@ class Workload {
   virtual std::string command_text(std::string_view command) const = 0;
   virtual std::string query_text(std::string_view query) const = 0;
   virtual std::string reply_text(std::string_view reply) const = 0;
-  // Adds the clients' operations to `story`, the record of the run that `tallysim report` draws.
-  // There is no need to override this if the workload already puts its operations into
-  // RunResult::history.
+  // Adds the clients' operations to `story`, so that they appear in the picture that `tallysim
+  // report` makes of the run. There is no need to override this if judge() already stores the
+  // operations in `result.history`.
   virtual void add_requests_to(Story& story) const { static_cast<void>(story); }
 };
 

@@ -1,5 +1,6 @@
 // Cluster is the interface through which the simulator works with the system that it tests. It
-// provides the hosts and the checks (oracles), and makes the decisions that involve several nodes.
+// provides the hosts and the checks (oracles). It also decides, for example, whether a node accepts
+// a peer's messages, and which step of a membership change comes next.
 //
 // There are two implementations: TallyCluster for Tally's own nodes, and ForeignCluster for any
 // other system. To simulate a system of your own, use the interface in sim/foreign/system.h.
@@ -39,12 +40,13 @@ class Cluster {
   // ---- Changes of the members
 
   // Returns the list of members for the next step of a membership change, or nullopt if the change
-  // is complete. The caller then asks `leader` to switch to this list. Called repeatedly during the
-  // faults CHANGE_MEMBERS and NEW_DISK. `targets` are the hosts that the fault acts on.
+  // is complete. The caller then asks `leader` to switch to this list. The simulator treats a
+  // membership change as a fault (CHANGE_MEMBERS or NEW_DISK), and calls this repeatedly while the
+  // fault lasts. `targets` are the hosts that should become voters.
   virtual std::optional<std::vector<Member>> next_members(
       const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const = 0;
-  // Returns true if `host` must get an empty disk before `leader` can add it to the group. In
-  // Tally, for example, a removed node may come back only without its old data.
+  // Returns true if `host` must get an empty disk before `leader` can add it to the group. For
+  // example, a system may require a removed node to discard its old data before it rejoins.
   virtual bool needs_new_disk(const Host& /*leader*/, const Host& /*host*/) const { return false; }
   // Called before the simulator replaces the host's disk with an empty one. At this point, the old
   // node might still be running, and the replacement can still be cancelled.
@@ -54,15 +56,15 @@ class Cluster {
 
   // ---- Local reads: reads by a client that runs in the same process as a node
 
-  // These functions control the clients that read from a node within the node's own process.
-  // start_local_reads() starts them when the run begins. stop_local_reads() stops them when the
-  // faults end. finish_local_reads() submits their answers for checking after the last event.
+  // A local client runs in the same process as a node, and reads from that node.
+  // start_local_reads() starts these clients when the run begins. stop_local_reads() stops them
+  // when the simulator stops injecting faults. finish_local_reads() submits their answers for
+  // checking after the last event.
   virtual void start_local_reads() {}
   virtual void stop_local_reads() {}
   virtual void finish_local_reads() {}
-  // Each node can have a client in its own process. This function begins the next read of that
-  // client on the given host. Returns the request to pass to the node, or nullopt if the client has
-  // nothing to read.
+  // Begins the next read of the client that shares a process with the node on `host`. Returns the
+  // request to pass to the node, or nullopt if the client has nothing to read.
   virtual std::optional<Envelope> begin_local_read(const Host& /*host*/) { return std::nullopt; }
 };
 

@@ -47,8 +47,8 @@ class Digest {
   // Also saves samples of the hash, which show where two runs begin to differ: the low 16 bits
   // after each event (marks()), and the whole hash after every 64th event (checkpoints()).
   void end_event(uint64_t event) {
-    // Mix the bits well. marks_ keeps only the low 16 bits of the hash, so these must depend on all
-    // values of this event.
+    // Mix the bits well. The sample that is saved below keeps only the low 16 bits of `value_`, and
+    // a change in any bit of `state_` should show up in the sample.
     value_ = draw(state_, event);
     if (event % kCheckpointInterval == 0) checkpoints_.push_back(value_);
     if (marks_.size() < kMarkCountMax) marks_.push_back(static_cast<uint16_t>(value_));

@@ -59,9 +59,9 @@ enum class EventKind : uint8_t {
   // A node's timer expires. `who` is the node's host. `a` is a serial number, which lets the host
   // ignore all timer events except the newest.
   kTimer,
-  // A node handles all input that has arrived since it last ran. `who` is the host. `a` is
-  // Host::start_count() at the time of scheduling. The event is ignored if the node has restarted
-  // since then.
+  // A node wakes up to handle its waiting input. `who` is the host. `a` is how often the host had
+  // started its node when the event was scheduled. If the node has restarted since then, the event
+  // is ignored.
   kWake,
   // A disk call completes. `who` is the host. `a` is the id of the call in SimDisk.
   kDisk,
@@ -71,11 +71,11 @@ enum class EventKind : uint8_t {
   // A client notices that its connection to a node is broken. `who` is the client. `a` is the id of
   // the node.
   kClientBroken,
-  // A client begins its next operation. `who` is the client. A client can run several sequences of
-  // operations in parallel, and `a` says which of these lanes continues.
+  // A client begins its next operation. `who` is the client. A client can have several lanes, which
+  // run operations in parallel like threads. `a` is the lane that begins the operation.
   kClientOperation,
-  // A client's timer expires. `who` is the client. `a` is a serial number, with which the client
-  // ignores all timer events but its newest.
+  // A client's timer expires. `who` is the client. `a` is the timer's serial number. The client
+  // ignores the event if it has set a newer timer since then.
   kClientTimer,
   // A fault begins. The event's field `a` is the fault's position in the run's list of faults (the
   // plan).
@@ -85,12 +85,12 @@ enum class EventKind : uint8_t {
   kFaultStep,
   // A fault ends. `a` is the fault's position in the plan.
   kFaultEnd,
-  // The simulator checks whether the current phase of the run is over. A run has a phase with
-  // faults, and then a phase in which the nodes must make progress. This event occurs at the end of
-  // the first, and at each deadline in the second. `who` and `a` are 0.
+  // The simulator checks whether the current phase of the run is over. The first phase injects
+  // faults, and ends with this event. In the second phase, the nodes must make progress within time
+  // limits, and this event occurs when a limit is reached. The fields `who` and `a` are unused.
   kPhase,
-  // A client that runs in the same process as a node begins its next read (see LocalReads).
-  // Event::who is the number of the node's host. Event::a is not used, and is 0.
+  // A client that runs in the same process as a node begins its next read (see LocalReads). `who`
+  // is the node's host. The field `a` is unused.
   kLocalRead,
 };
 
@@ -171,12 +171,13 @@ class EventQueue {
   uint64_t pushed_ = 0;
   bool remembers_ = false;
   uint64_t current_ = 0;
-  // Records which event caused which. For each event `e` that was ever pushed, origins_[e.order -
-  // 1] is the number of the event that caused `e`. Empty unless remember_origins() was called.
+  // Records which event caused which. There is one element for each push(), in the order of the
+  // calls. It holds the number of the event that was being handled then (see set_current()). Empty
+  // unless remember_origins() was called.
   std::vector<uint64_t> origins_;
-  // Most events are due soon after they are pushed. They are kept in this small sorted array, which
-  // is faster than a heap. The first `soon_count_` elements are in use, and the last of them is due
-  // first. If the array is full, the event that is due last goes to `heap_`.
+  // Most events are due soon after they are pushed. They are kept in this small array, which is
+  // faster than a heap. The first `soon_count_` elements are in use, sorted from the latest time to
+  // the earliest. If the array is full, the event with the latest time goes to `heap_`.
   std::array<Event, 32> soon_;
   size_t soon_count_ = 0;
   std::vector<Event> heap_;

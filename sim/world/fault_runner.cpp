@@ -17,10 +17,10 @@ bool contains(const std::vector<Value>& values, Value value) {
   return std::find(values.begin(), values.end(), value) != values.end();
 }
 
-// Returns a text for the trace that lists the nodes on which a fault acts. For example, a cut
-// between the leader and its followers may give " (n1 / n2, n3)", where the slash separates the two
-// sides. The text is needed only if the fault names a node by its role, such as "the leader".
-// Otherwise, the result is empty.
+// If the fault names a node by its role, such as "the leader", returns a text for the trace that
+// lists the actual nodes. Otherwise, returns an empty string. For example, a network partition
+// between the leader and its followers may give " (n1 / n2, n3)". The slash separates the two
+// sides.
 std::string roles_text(const Fault& fault, const std::vector<uint32_t>& targets,
                        const std::vector<uint32_t>& peers) {
   std::string text;
@@ -43,8 +43,8 @@ DiskPoint disk_point(const Fault& fault) {
   return static_cast<DiskPoint>(fault.point() - CrashPoint_MIN);
 }
 
-// A CRASH_POINT fault crashes a host at a chosen point, such as "before the third sync". Returns
-// true if the host's latest crash happened at the point that `fault` has chosen.
+// A CRASH_POINT fault specifies when a host crashes, such as "before the third sync". Returns true
+// if the host's latest crash happened at the moment that `fault` specifies.
 bool is_at_point(const Fault& fault, const Host& host) {
   if (disk_point(fault) != host.last_crash_point()) return false;
   return !fault.has_ordinal() ||
@@ -98,7 +98,8 @@ void FaultRunner::begin(size_t position) {
   }
   for (const uint32_t number : ongoing.targets) set_disk_faults(*env_.hosts[number]);
   // The statistics count the faults that have taken effect. Most faults do so at once, and are
-  // counted here. Others take effect only at a certain disk call or message, and are counted then.
+  // counted here. Others are counted later. For example, a fault that makes a sync fail has no
+  // effect until the node syncs.
   if (!traits_of(fault.kind()).waits_for_call) count_fired(position);
   if (fault.kind() == FLAP) {
     ongoing.flap_cut = true;
@@ -242,8 +243,9 @@ void FaultRunner::choose_links(size_t position) {
   }
 }
 
-// Begins a network fault if `change` is 1, and ends it if `change` is -1. Depending on its kind,
-// the fault cuts, slows down or resets the links that were chosen for it.
+// Begins a network fault if `change` is 1, and ends it if `change` is -1. `position` is the fault's
+// index in the plan. The fault cuts, slows down or resets the links that choose_links() has
+// selected.
 void FaultRunner::apply_links(size_t position, int change) {
   const Fault& fault = env_.plan[position];
   const Ongoing& ongoing = ongoing_[position];
@@ -319,8 +321,8 @@ bool FaultRunner::strike(const Fault& fault, Host& host) {
     case CRASH:
     case CRASH_ALL:
     case KILL:
-      // At time 0, no node is running yet, so take_down() returns false. The crash still counts as
-      // having an effect, because it delays the node's first start.
+      // A crash at time 0 finds no running node, so take_down() returns false. Return true anyway,
+      // because the fault still has an effect: it delays the node's first start.
       return take_down(fault, host) || env_.queue.now() == VirtualTime();
     case PAUSE: {
       const bool runs = host.state() != Host::State::kDown;
@@ -409,9 +411,9 @@ bool FaultRunner::damage(const Fault& fault, Host& host) {
   return true;
 }
 
-// Asks the current leader to hand leadership over to the node `to`. Returns false if there is no
-// leader, if the leader is paused, or if `to` is already the leader. But if the fault's target is
-// the role LEADER, the leader is asked to choose its successor itself.
+// Asks the current leader to hand leadership over to the node `to`. If the fault's target is the
+// role LEADER, `to` is ignored, and the leader chooses its own successor. Returns false if there is
+// no leader, if the leader is paused, or if the successor is already the leader.
 bool FaultRunner::transfer(const Fault& fault, const Host& to) {
   const Host* leads = leader_of(env_.hosts);
   if (leads == nullptr || leads->state() != Host::State::kUp) return false;
@@ -439,8 +441,8 @@ bool FaultRunner::replace_disk(const Fault& fault, Host& host) {
   return true;
 }
 
-// Asks the leader to take the next step of a membership change, which needs several steps. If
-// several nodes believe that they lead, asks each of them.
+// Asks the leader to take the next step of a membership change, such as adding a learner or making
+// it a voter. If several nodes believe that they lead, asks each of them.
 void FaultRunner::change_members(const Fault& fault, const std::vector<uint32_t>& targets) {
   for (const auto& host : env_.hosts) {
     const bool leads =
@@ -498,18 +500,18 @@ bool FaultRunner::acts_on(size_t position, uint32_t number) const {
 // Returns true if the host `number` must stay down because of the fault env_.plan[position].
 bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   const Fault& fault = env_.plan[position];
-  // `hit` normally means that the fault has stopped the node at a disk call. The host then stays
-  // down until the fault ends. There are two exceptions:
-  // - A fault with an `ordinal`, such as "crash at the third sync", lets the node restart at once.
-  // - For a fault of the kind MESSAGES, `hit` means only that a message was affected.
+  // A fault that has stopped the node at a disk call (`hit`) keeps the node down until the fault
+  // ends. This does not apply to:
+  // - A fault with an `ordinal`, such as "crash at the third sync". The node restarts at once.
+  // - A MESSAGES fault. It sets `hit` when it affects a message, but never stops a node.
   const bool ends_by_itself = fault.has_ordinal() || fault.kind() == MESSAGES;
   const bool down = takes_down(fault) || (ongoing_[position].hit && !ends_by_itself);
   return down && acts_on(position, number);
 }
 
 // Applies all active faults to the host's disk. If several faults slow the disk down or limit its
-// space, the most severe one wins. Faults that cause a crash or a failed sync act only once, so
-// they are left out after that.
+// space, the most severe one wins. A fault that has already caused its crash or its failed sync is
+// skipped, because such a fault acts only once.
 void FaultRunner::set_disk_faults(Host& host) {
   Host::DiskFaults faults;
   Host::CrashPoints points;
@@ -577,9 +579,9 @@ void FaultRunner::after_node_end(Host& host, Host::End end) {
     count_fired(position);
     if (fault.has_ordinal()) env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
-  // Schedule a restart of a node that has stopped by itself, for example after a failed sync. The
-  // fault that made the sync fail may already be over, so we cannot rely on the restart at the end
-  // of that fault. If another active fault keeps the host down, the scheduled restart does nothing.
+  // Restart a node that has stopped by itself, for example after a failed sync. Normally, a node is
+  // restarted when the fault that stopped it ends, but that fault may have ended already. This
+  // restart does nothing if an active fault still keeps the node down.
   if (end == Host::End::kStopped) {
     env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }

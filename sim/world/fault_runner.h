@@ -77,9 +77,9 @@ class FaultRunner {
 
   // Starts a node on the host, if the host is down and no active fault prevents the start.
   void start_node(Host& host);
-  // Handles a node that has stopped by itself, or that the simulator has crashed during a disk
-  // operation. Records which faults caused this, and makes sure that the node will be restarted.
-  // Does nothing if `end` is kNone, which means that the node is still running.
+  // Call this after the host's node has run. `end` says whether the node has stopped by itself, or
+  // has had a simulated crash during a disk operation. If so, this function records which faults
+  // caused this, and makes sure that the node will be restarted. It does nothing if `end` is kNone.
   void after_node_end(Host& host, Host::End end);
 
   // For each FaultKind, the number of faults of this kind that had an effect.
@@ -109,16 +109,18 @@ class FaultRunner {
     // For a fault that repeats its action every Fault::period_ms: how often it has acted so far.
     uint64_t step_count = 0;
     VirtualTime begun_at{};
-    // Some faults wait for a certain disk call or message, for example to drop the message. True
-    // once such a fault has had its effect at least once.
+    // True once the fault has affected a disk call or a message, for example by dropping the
+    // message. Used only for faults that have no effect until a matching call or message comes
+    // along.
     bool hit = false;
     // The kind of trace event that triggers the fault, or nullopt if the fault has another trigger.
     std::optional<NoteKind> note;
-    // The fault begins when the trace event `note` has happened this many more times.
+    // How many more trace events of the awaited kind (the field `note`) must occur before the fault
+    // begins.
     uint64_t notes_left = 0;
-    // The number of the host that triggered the fault, if there is one. For example, if the fault
-    // waits for an election, this is the new leader's host. A scenario can aim the fault at this
-    // host by naming SUBJECT as the target.
+    // The number of the host on which the fault's start condition came true, if there is one. For
+    // example, if the fault waits for an election, this is the new leader's host. A scenario can
+    // aim the fault at this host by writing SUBJECT as the target.
     std::optional<uint32_t> subject;
     // The hosts that the fault acts on. Set when the fault begins.
     std::vector<uint32_t> targets;
@@ -177,8 +179,8 @@ class FaultRunner {
   // The number of faults that are waiting for the cluster to reach a certain state, such as "node 2
   // leads". While it is above 0, their conditions are checked after each event of the run.
   size_t watched_count_ = 0;
-  // The faults that were waiting for something to happen, such as an election, and that the current
-  // event has triggered. Each is an index into the list of planned faults.
+  // The faults whose start condition, such as "a leader is elected", has just become true. They
+  // have not been scheduled yet. Each element is an index into the list of planned faults.
   std::vector<size_t> due_;
   bool stopped_ = false;
   bool has_begun_ = false;

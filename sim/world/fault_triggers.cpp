@@ -30,9 +30,9 @@ void FaultRunner::schedule() {
   }
 }
 
-// Counts a trace event for the faults that are waiting for this kind of event. For example, a fault
-// may wait until the third leader is elected. When a fault has seen enough events, it is added to
-// due_, so that it will begin.
+// Called when a node reports a note, which is a trace event such as `became_leader`. A fault may
+// wait for a number of such notes, for example for the third election. This function counts the
+// note for each waiting fault. A fault that has seen enough notes is queued to begin.
 void FaultRunner::count_note(const Host& host, NoteKind kind) {
   for (size_t position = 0; position < ongoing_.size(); ++position) {
     Ongoing& ongoing = ongoing_[position];
@@ -106,7 +106,8 @@ void FaultRunner::give_up(size_t position, const std::string& reason) {
 
 // Returns true if the condition that triggers this fault is met now. If the condition is about one
 // host, such as the leader, also stores this host in Ongoing::subject.
-// REQUIRES: the fault does not wait for a trace event (see count_note()).
+// REQUIRES: the condition is a state, such as "node 2 leads". Faults that are triggered by a trace
+// event are handled by count_note() instead.
 bool FaultRunner::holds(size_t position) {
   const Condition& condition = env_.plan[position].trigger().when();
   Ongoing& ongoing = ongoing_[position];
@@ -205,8 +206,8 @@ bool FaultRunner::resolve(const Target& target, const Ongoing& ongoing,
   return false;
 }
 
-// Finds the hosts that the fault acts on. Returns false if the plan names a role that no host has
-// at the moment. The fault then has no effect.
+// Finds the hosts that the fault acts on. The fault may name a host by its role, such as "the
+// leader". Returns false if no host has that role at the moment. The fault then has no effect.
 bool FaultRunner::resolve_targets(size_t position) {
   const Fault& fault = env_.plan[position];
   Ongoing& ongoing = ongoing_[position];

@@ -162,8 +162,9 @@ bool Host::wake_node() {
 bool Host::end_callback() {
   if (state_ == State::kDown) return false;
   if (crashing_ || !has_node()) {
-    // If a disk call has triggered a crash, simulate a power loss, which may destroy unsynced
-    // writes. If the node has stopped by itself, only its process ends, and these writes are kept.
+    // `crashing_` means that the simulator has injected a crash during one of the node's disk
+    // calls. That crash is a power loss, which may destroy unsynced writes. Otherwise the node has
+    // stopped by itself. Then only its process ends, and unsynced writes are kept.
     end_ = crashing_ ? End::kCrashPoint : End::kStopped;
     if (crashing_) {
       crash();
@@ -199,11 +200,13 @@ void Host::set_deadline(Time deadline) {
 // Makes sure that a timer event is scheduled at or before the node's deadline.
 //
 // Nodes postpone their deadlines so often that a new event for each change would fill the queue. So
-// an event that is too early is kept. When it fires, on_timer() calls this function again.
+// a postponement leaves the old event in place. That event then fires too early, and on_timer()
+// calls this function again to schedule a later one.
 void Host::rearm() {
   if (deadline_ == kNever) return;
-  // If the timer will already fire before the deadline, no new event is needed. The lines below
-  // would find this too, but this quick test avoids the slow division in first_at_or_after().
+  // If an event is already scheduled before the deadline, keep it: when it fires, on_timer() will
+  // schedule the next one. This check is only a shortcut that avoids the slow division in
+  // first_at_or_after().
   if (timer_at_ != VirtualTime::max() && local(timer_at_) < deadline_) return;
   const VirtualTime at = std::max(first_at_or_after(deadline_), env_.queue.now());
   if (at >= timer_at_) return;

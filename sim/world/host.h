@@ -54,8 +54,8 @@ class Host : public tally::Clock, private SimDiskHost {
     kUp,
     // The node exists, but does not run. Its events are stored until resume().
     kPaused,
-    // The host is stopped for the rest of the run, because it is left out of the final test of
-    // whether the cluster recovers.
+    // The host is stopped for the rest of the run. At the end of a run, the simulator freezes some
+    // hosts to test whether the others can make progress without them.
     kFrozen,
   };
 
@@ -111,43 +111,45 @@ class Host : public tally::Clock, private SimDiskHost {
   // Stores a copy of the disk's current content. The simulated fault OLD_COPY later replaces the
   // content of the disk with this copy, as if somebody had restored an old backup.
   void copy_disk() { copy_ = disk_.copy(); }
-  // Returns true if the disk was damaged and the node has not recovered yet. To recover, the node
-  // must restart and finish any repair of its log. Two kinds of damage need more:
-  // - After a lost write, the log must grow back to its old length.
-  // - After the loss of the whole data directory, the host runs a new node, which must become a
-  //   voter.
+  // Returns true if the disk was damaged and the node has not recovered yet. The node has recovered
+  // when all of the following are true:
+  // - It has restarted and finished any repair of its log.
+  // - If the disk lost a write: the log has grown back to its old length.
+  // - If the disk was replaced: the group has made the node a voter again.
   bool is_damaged() const { return damage_shows_at_ != 0; }
-  // Returns true if the fault NEW_DISK has replaced this host's data directory, and the group has
-  // not yet made the new node a voter. Such a node does not count towards a quorum.
+  // Returns true if this host has got a new, empty disk (the fault NEW_DISK), and its node is not a
+  // voter again yet. Such a node does not count towards a quorum.
   virtual bool is_replaced() const { return false; }
-  // Returns the entry for this host's node in `members`, or null if there is none. By default, the
-  // same id is enough for a match. In Tally, a node that starts with a replacement disk counts as a
-  // new node, although it has the same id. So an entry from before the replacement does not match.
+  // Looks up this host's node in `members`. Returns null if the node is not a member. This default
+  // implementation compares only the id. TallyHost overrides it, because Tally treats a node with a
+  // replaced disk as a different member, even though the id stays the same.
   virtual const Member* find_in(const Members& members) const { return members.find(id()); }
-  // Returns true if a node runs here and is not under repair. Only such nodes can form a quorum.
+  // Returns true if this host has a node, and that node is not waiting for the leader to repair its
+  // damaged log. Only such nodes can form a quorum.
   bool has_whole_node() const { return has_node() && !status().is_repairing; }
-  // Says at which disk calls this host should crash. The arrays are indexed by DiskPoint: before a
-  // write, after a write, before a sync, and after a sync.
+  // Says when the simulator should crash this host. A crash can happen before a disk write, after a
+  // write, before a sync, or after a sync. The enum DiskPoint names these four moments.
   struct CrashPoints {
-    // Says whether the host must crash before its next write, after its next write, before its next
-    // sync, or after its next sync. The index is a DiskPoint.
+    // One flag for each DiskPoint. For example, if the flag for kBeforeSync is set, the host
+    // crashes just before its next sync.
     std::array<bool, 4> next{};
-    // Crashes that are planned in advance, as one set of numbers for each DiskPoint. For example,
-    // if the set for kBeforeSync is {3}, the host crashes just before its third sync in the run.
+    // Crashes that are planned in advance, such as "just before the host's third sync in the run".
+    // For this example, the set at the index DiskPoint::kBeforeSync contains the number 3.
     std::array<std::set<uint64_t>, 4> ordinals;
   };
   void set_crash_points(CrashPoints&& points) { crash_points_ = std::move(points); }
-  // Returns how often this host has reached a certain stage of a disk call. For example,
-  // point_count(kBeforeSync) is the number of syncs that it has begun. The count covers the whole
-  // run, across restarts.
+  // Returns how many writes or syncs this host has begun or completed, depending on `point`. For
+  // example, point_count(kBeforeSync) is the number of syncs that it has begun. The count covers
+  // the whole run, across restarts.
   uint64_t point_count(DiskPoint point) const { return point_counts_[static_cast<size_t>(point)]; }
-  // Returns where this host's most recent crash at a disk call happened: before or after a write,
-  // or before or after a sync.
-  // REQUIRES: the host has crashed at a disk call.
+  // The simulator can crash a host just before or after a disk write or sync. Returns at which of
+  // these four moments it last did so.
+  // REQUIRES: this host has had such a crash.
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
-  // Each of the following functions passes an event to the node. It returns true if the node ran
-  // during the call and is still up afterwards. last_notes() then says what the node did.
+  // Each of the following functions passes an event to the node. The node may run at once, or later
+  // to handle several events together. The function returns true if the node ran at once and is
+  // still up afterwards. last_notes() then says what the node did.
 
   bool on_deliver(Packet&& packet);
   bool on_timer(uint64_t generation);
@@ -181,7 +183,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // The id of the node that runs on this host. Hosts are numbered from 0, and nodes from 1.
   NodeId id() const { return NodeId(number_ + 1); }
   State state() const { return state_; }
-  // Returns true if a node exists here and has not stopped. A paused or frozen node counts, too.
+  // Returns true if this host has a node that has started, and has not crashed or stopped since.
+  // The node need not be running: it still exists after pause() or freeze().
   virtual bool has_node() const = 0;
   const SimDisk& disk() const { return disk_; }
   // How many times a node was started on this host.
@@ -203,9 +206,10 @@ class Host : public tally::Clock, private SimDiskHost {
   virtual NodeStatus status() const = 0;
   // Returns the members of the group, as far as this node knows them.
   virtual const Members& members() const = 0;
-  // Returns the node's state machine, or null if the node does not show it to the simulator.
+  // Returns the node's state machine. May return null for a system other than Tally, which need not
+  // give the simulator access to its state machine.
   virtual const StateMachine* machine() const = 0;
-  // Returns a number that is equal for all nodes that have the same replicated state.
+  // Returns a hash of the node's replicated state. Nodes with the same state have the same hash.
   virtual uint64_t state_hash() const = 0;
   // term_at() returns the term of a log entry, and entry_text() describes the entry's content.
   // REQUIRES: the node's log contains the entry.
@@ -216,12 +220,12 @@ class Host : public tally::Clock, private SimDiskHost {
   virtual std::string followers_text() const { return {}; }
   // Lists the open client sessions of the node. Returns an empty string if there are none.
   virtual std::string sessions_text() const { return {}; }
-  // Returns the events that the node reported for the trace, such as "became leader", the last time
-  // that it was woken.
+  // Returns what the node reported when it last ran, such as "became leader". These reports appear
+  // in the trace.
   virtual const std::vector<Note>& last_notes() const = 0;
-  // Returns a description of what the node did when it last ran. The caller prints it in the trace
-  // as "causes -> description". `causes` says why the node ran, and is passed in so that the
-  // description need not repeat it.
+  // Returns a text for the trace that says what the node did when it last ran. `causes` says why
+  // the node ran, for example which message it received. The trace prints `causes` on the same
+  // line, so the returned text need not repeat it.
   virtual std::string step_text(const std::string& causes) const = 0;
 
   // Returns the current time on this host's own clock, which may be wrong.
@@ -253,9 +257,9 @@ class Host : public tally::Clock, private SimDiskHost {
   const HostEnv env_;
   SimDisk disk_;
   std::string refusal_;
-  // The number of the start (see start_count()) at which the node can first notice that its disk
-  // was damaged. This is the first start after the damage. Until then, the node may look healthy. 0
-  // if the disk is undamaged, or if the node has recovered from the damage.
+  // A node may not notice damage to its disk until it restarts, and looks healthy until then. This
+  // is the value that start_count() has after that restart. 0 if the disk is undamaged, or if the
+  // node has recovered from the damage.
   uint64_t damage_shows_at_ = 0;
   // An old copy of the disk, made by copy_disk(). A fault of kind OLD_COPY later puts it back. A
   // fault of kind NEW_DISK discards it, because the host then runs a new node, to which the copy
@@ -295,14 +299,15 @@ class Host : public tally::Clock, private SimDiskHost {
   Time deadline_ = kNever;
   // The virtual time of the scheduled timer event, or VirtualTime::max() if none is scheduled.
   VirtualTime timer_at_ = VirtualTime::max();
-  // The number of the newest timer event. Timer events with an older number are ignored. They
-  // remain in the event queue when the timer is moved to an earlier time.
+  // Moving the timer to an earlier time schedules a new event, but leaves the old one in the queue.
+  // So each timer event gets a serial number, and only the newest event is valid. This is the
+  // serial number of that event.
   uint64_t timer_generation_ = 0;
   // True if a wake-up of the node (an event of kind kWake) is already scheduled. New input then
   // needs no further wake-up, because the node handles all waiting input at once.
   bool wake_pending_ = false;
-  // How often this host has scheduled a wake-up of its node. The random delay before each wake-up
-  // is computed from this number, so the delay is different each time.
+  // When input arrives, the host may wait for a random time before it wakes the node. This field
+  // counts these waits. The random time is computed from the count, so that each wait differs.
   uint64_t wake_count_ = 0;
   // Events that arrived while the host was paused, in order.
   std::vector<Event> stalled_;

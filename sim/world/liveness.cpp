@@ -85,14 +85,14 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  // Check whether the undamaged nodes can elect a leader. are_quorum() demands that they are a
-  // quorum in every node's list of members. That is too strict if a list is outdated, as on a
-  // removed node. So it is also enough if are_able() finds one candidate that could get enough
-  // votes.
+  // Check whether the undamaged nodes can elect a leader. Either of two tests is enough:
+  // - are_quorum(): they form a majority, no matter which node's list of members is used. This test
+  //   can fail just because a removed node still has an outdated list.
+  // - are_able(): one candidate could get a majority according to its own list.
   if (env_.oracles.are_quorum(whole) || are_able()) {
-    // healed_ lists the nodes that must make progress, so remove those that are down or cannot be
-    // repaired. A node that has forgotten its vote can be repaired only if every other node is
-    // running and undamaged, because it needs an answer from each of them.
+    // Do not demand progress from nodes that have failed to start or cannot be repaired. If disk
+    // damage has erased a node's term and vote, its repair needs an answer from every other node.
+    // `all` is true if that is possible: no node is left out, and all others are undamaged.
     const bool all = healed_.size() == env_.hosts.size() && whole.size() + 1 == env_.hosts.size();
     std::erase_if(healed_, [&](uint32_t number) {
       const Host& host = *env_.hosts[number];
@@ -128,9 +128,9 @@ void LivenessPhase::set_goal(Goal goal) {
   wait_for_work();
 }
 
-// Records how much work the nodes have done, and schedules a check for further progress at
-// `deadline_`. Only work on log entries that exist now will count as progress. Each retry of a
-// client adds a new entry, so even a stuck cluster would otherwise seem to make progress.
+// Schedules a check at `deadline_`, and records how far the nodes have got, so that later progress
+// can be noticed. Log entries that are appended from now on will not count as progress. Each retry
+// of a client appends an entry, so even a stuck cluster would otherwise seem to make progress.
 void LivenessPhase::wait_for_work() {
   env_.queue.push(deadline_, EventKind::kPhase, 0);
   work_end_ = LogIndex(0);
@@ -182,10 +182,11 @@ void LivenessPhase::see_note(const Host& host, const Note& note) {
   piece = std::max(piece, note.a);
 }
 
-// Returns a number that grows while the nodes that must recover (healed_) make progress. It counts
-// the log entries that they have stored, committed and applied, and the snapshot pieces that they
-// have received. Newly appended entries, which are those after the index work_end_, do not count.
-// Otherwise a client's useless retries would look like progress, because each retry adds an entry.
+// Returns a number that grows while the nodes make progress. It counts the log entries that they
+// have stored, committed and applied, and the snapshot pieces that they have received.
+//
+// Entries after the index work_end_ are newly appended, and do not count. Otherwise a client's
+// useless retries would look like progress, because each retry appends an entry.
 uint64_t LivenessPhase::work_done() const {
   uint64_t done = 0;
   for (const uint32_t number : healed_) {
@@ -209,9 +210,9 @@ void LivenessPhase::after_event() {
   deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
 }
 
-// Returns the host of the leader with the highest term, or null if no node leads. Only the hosts in
-// healed_ count. The simulator has frozen the others, so their status may be out of date and still
-// say "leader".
+// Returns the host of the leader with the highest term, or null if no node leads. Ignores the hosts
+// that the simulator has stopped for the rest of the run (those not in healed_). Their status is
+// out of date, and may still say "leader".
 const Host* LivenessPhase::leader() const {
   const Host* found = nullptr;
   for (const uint32_t number : healed_) {
@@ -286,10 +287,11 @@ bool LivenessPhase::are_able() const {
   return false;
 }
 
-// Returns true if the leader is working through a backlog of requests: it has committed new
-// entries, beyond the index work_end_, and more are waiting. A backlog builds up when clients keep
-// repeating their requests. The increment that the simulator sends to test the cluster is then
-// delayed, although nothing is wrong with the nodes.
+// Returns true if the leader is working through a backlog of requests: it has committed entries
+// that were appended after the last call of wait_for_work(), and more are waiting.
+//
+// A backlog builds up when clients keep repeating their requests. The simulator tests the cluster
+// by sending one more request. A backlog delays this request, although the nodes work correctly.
 bool LivenessPhase::has_backlog() const {
   const Host* leads = leader();
   if (leads == nullptr) return false;
@@ -316,9 +318,10 @@ void LivenessPhase::on_deadline() {
   const bool has_stayed =
       leads != nullptr && leads->id() == leader_ && leads->status().term == leader_term_;
   if (has_better_voter()) {
-    // A voter with a higher priority should take over, so the leader is allowed to change. While
-    // there is still time for this handover, keep waiting. If the leader has already changed, first
-    // wait until the nodes have the same state again (kEqual).
+    // A voter has a higher priority than the leader that we recorded, and should take over. Keep
+    // waiting while there is still time for this:
+    // - If the leader is unchanged, check again later (kStay).
+    // - Otherwise, wait until all nodes have caught up with the new leader (kEqual).
     if (env_.queue.now() < *equal_since_ + timeout_max() * kPriorityTimeouts) {
       return set_goal(has_stayed ? Goal::kStay : Goal::kEqual);
     }

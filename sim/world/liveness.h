@@ -57,29 +57,29 @@ class LivenessPhase {
   // make progress.
   // REQUIRES: FaultRunner::stop() and SimNetwork::heal() were called.
   void begin(const std::vector<int64_t>& healed);
-  // Call this for each trace event that a node reports during the liveness phase, the final test of
-  // whether the cluster recovers. These events show when a node has received a piece of a snapshot,
-  // or was asked to take over as leader.
+  // Call this for each event that a node reports during this phase. Two kinds of events matter:
+  // - The node has received a piece of a snapshot. This counts as progress.
+  // - The node was asked to take over as leader. This may excuse a change of leader.
   void see_note(const Host& host, const Note& note);
-  // Checks whether the nodes have made progress or reached their current goal, such as all
-  // following one leader. Call this after each event in the last phase of the run, when the faults
-  // are over.
+  // Call this after each event of this phase. The nodes must reach a series of goals, such as all
+  // following one leader. If they have reached the current goal, this function sets the next one.
+  // If they have only made progress towards it, the function extends their deadline.
   void after_event();
-  // Decides whether the nodes have met their current goal in time, such as committing an increment.
-  // Call this when the deadline for that goal arrives, as an event of kind kPhase.
+  // Call this for each event of kind kPhase. Such an event marks the deadline by which the nodes
+  // must reach a goal, such as committing a client's command. This function decides whether the
+  // nodes get more time, have passed, or have failed.
   void on_deadline();
 
-  // Returns true when the test of progress at the end of the run is over. Either the nodes have
-  // reached all goals, such as committing an increment, or they cannot reach them because no leader
-  // can be elected (see is_excused()).
+  // Returns true if this last phase of the run has ended. Either the nodes have shown that they
+  // work again, or they cannot show it because no leader can be elected (see is_excused()).
   bool is_over() const { return goal_ == Goal::kNone; }
   // Returns true if the nodes made no progress, but are not to blame for it: no leader could have
   // been elected, for example because too many nodes were damaged. The run does not fail in this
   // case.
   bool is_excused() const { return excused_; }
-  // Among the hosts that must make progress at the end of the run (healed_), returns the one whose
-  // node has applied the most log entries. The clients' answers are checked against this node's
-  // final state, because the other nodes may lag behind.
+  // Returns the host whose node has applied the most log entries. Only the hosts that take part in
+  // this phase are considered. The clients' answers are checked against this node's final state,
+  // because the other nodes may lag behind.
   const Host& most_applied() const;
 
  private:
@@ -107,39 +107,38 @@ class LivenessPhase {
   // True if the nodes were already given extra time to make progress, because the leader had a
   // backlog of requests (see has_backlog()). This is allowed only once.
   bool has_waited_for_backlog_ = false;
-  // True if a handover of leadership happened just after all faults had ended. A change of leader
-  // without faults is normally a violation. But one of the last faults may have caused this
-  // handover, so one change is allowed.
+  // True if a node was asked to take over as leader just after the faults had ended. Normally, the
+  // run fails if the leader changes without a fault. But this handover may be a late effect of an
+  // earlier fault, so one change of leader is allowed.
   bool is_old_transfer_ = false;
   VirtualTime begun_at_{};
-  // The hosts whose nodes must make progress now that the faults are over. The simulator has
-  // reconnected and restarted them. The list holds their host numbers (counted from 0), in
-  // ascending order.
+  // The hosts that the simulator has reconnected and restarted for this last phase of the run. They
+  // must now make progress. The list holds host numbers (counted from 0), in ascending order.
   std::vector<uint32_t> healed_;
-  // The nodes must make progress by this time. Whenever they do, the deadline is moved later.
-  // During the check that the leader stays in office (Goal::kStay), this is instead the time at
-  // which that check ends.
+  // The time of the next check:
+  // - Usually, the nodes must make progress by this time. Whenever they do, it is moved later.
+  // - If the goal is kStay, the current leader must remain the leader until this time.
   VirtualTime deadline_{};
-  // Only work on log entries up to this index counts as progress. It is the highest index that any
-  // node in healed_ had when the simulator began its current wait for them. Later entries do not
-  // count, because each retry of a client adds one. Even a stuck cluster would otherwise seem to
-  // make progress.
+  // The highest log index that any node in healed_ had when wait_for_work() was last called.
+  // Storing, committing or applying an entry counts as progress only up to this index. Each retry
+  // of a client appends an entry, so even a stuck cluster would otherwise seem to make progress.
   LogIndex work_end_;
-  // Used to notice progress. work_done() adds up how far the nodes have got in storing, committing
-  // and applying entries, and in receiving snapshots. This is the highest sum so far.
+  // The highest value that work_done() has returned during the current wait. That function counts
+  // stored, committed and applied entries, and received snapshot pieces. So a higher value means
+  // that the nodes have made progress.
   uint64_t work_done_ = 0;
-  // For each host: the number of the furthest snapshot piece that its node has received. A snapshot
-  // is sent piece by piece, and each new piece counts as progress.
+  // For each host: how far its node has got in receiving a snapshot, such as 3 after the third
+  // piece. A node that receives further pieces is catching up, so it gets more time.
   std::vector<uint64_t> pieces_;
-  // The current leader, with its term and its priority. All faults are over, so the simulator
-  // expects the same node to still lead in the same term at deadline_, unless a voter has a higher
-  // priority.
+  // The leader, its term and its priority, as recorded when the goal kStay was set. No faults
+  // happen in this phase, so the same node must keep leading in the same term, unless a voter has a
+  // higher priority.
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // The time at which all nodes in `healed_` first had the same log and the same state, or nullopt
-  // if this has not happened yet. From then on, the voter with the highest leadership priority has
-  // a limited time to become the leader.
+  // A leader must hand leadership over to a voter with a higher priority within a limited time.
+  // That time is measured from this moment, at which all running nodes first had the same log and
+  // the same state. nullopt if they have not got there yet.
   std::optional<VirtualTime> equal_since_;
 };
 

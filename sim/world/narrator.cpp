@@ -13,8 +13,8 @@ namespace {
 
 // Returns what a successful answer contains.
 std::string value_in(const ClientResponse& response, const Workload& workload) {
-  // Two requests are answered with just a log index, and an empty `reply`: opening a session, and
-  // asking how far the log must be applied before a read.
+  // Two kinds of requests get only a log index as their answer, with an empty `reply`: opening a
+  // session, and asking the leader for a read index.
   if (response.reply.empty()) return fmt::format("{}", response.index.value());
   return workload.reply_text(response.reply);
 }
@@ -218,11 +218,11 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   if (const auto* request = std::get_if<ClientRequest>(&packet.message)) {
     const std::string text = request_text(*request, workload_);
     requests_[{packet.from.value(), request->request_id}] = text;
-    // If the sender is a node, it is only forwarding a client's request. step() already writes a
-    // trace line about this, so do not write a second one.
+    // Write a trace line only if a client has sent the request. A node only forwards requests, and
+    // step() already writes a line for that.
     if (!is_client(packet.from)) return;
-    // The lowest bits of a request id count the client's attempts, beginning with 1. A higher
-    // number means that this request is a retry.
+    // The lowest bits of a request id hold the number of the attempt: 1 for the first attempt, and
+    // 2 or more for a retry.
     const bool again = (request->request_id & ((uint64_t{1} << kAttemptBits) - 1)) > 1;
     line(at, endpoint_text(packet.from),
          fmt::format("asks {}{}: {}", to, again ? " again" : "", text));
@@ -236,9 +236,9 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
-  // Record whether the node has answered a read from its own state, so that the trace can say so.
-  // The node may instead have passed on the leader's answer. We recognise that case by the words
-  // "to <request>" in `causes`, which lists the messages that the node has received.
+  // The trace says if a node has answered a read from its own state. A node that only passes on the
+  // leader's answer must first have received that answer. Its list of received messages (`causes`)
+  // then contains the text "answer: ... to <request>". So check that this text is absent.
   node.read |=
       request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
 }

@@ -48,18 +48,18 @@ class Narrator {
   // run. If the node handles several inputs together, its line in the trace lists all their causes.
   // REQUIRES: tracing is enabled, that is, on() returns true.
 
-  // Records for the trace that the node is about to run because it has received a message.
-  // `late_by` is normally 0. For an unusually late message, it is the time that the message has
-  // spent in the network.
+  // Call this before the node handles a message. The trace will name the message as the reason why
+  // the node ran. If the message is unusually late, pass its total time in the network as
+  // `late_by`. Otherwise pass 0.
   void cause_message(const Host& host, const Packet& packet, Duration late_by);
   // Tells the trace why the node's code is about to run. `text` describes the reason. If the node
   // has received a message, call cause_message() instead.
   void cause(const Host& host, std::string text);
-  // Call this when the node wakes up to handle its input. Records "wakes up" as the reason why the
-  // node runs, unless a reason such as a message was already recorded.
+  // Call this when the node wakes up to handle its input. The node's next trace line needs a reason
+  // why the node ran. If none was recorded yet, such as a message, the line just says "wakes up".
   void cause_wake(const Host& host);
-  // Discards the events that were recorded for the node's next trace line, such as "a disk call
-  // completed". Call this if the node went down before it could handle them.
+  // The narrator collects a node's inputs, such as "a disk call completed", and prints them after
+  // the node has run. Call this to discard them if the node went down before handling them.
   void forget_causes(const Host& host);
   // Call this when the node has run. Writes the line "causes -> effects", which says why the node
   // ran and what it did. If the node did nothing worth reporting, the line is written only if
@@ -72,19 +72,18 @@ class Narrator {
   // if a CHECK failed later, the trace would wrongly blame the node that ran last.
   void end_event() { acting_ = kNobody; }
 
-  // Call this when a node or client has sent a message. This function reports only two kinds of
-  // messages, and leaves out requests that a node forwards:
+  // Call this when a node or client has sent a message. What appears in the trace depends on the
+  // message:
   // - A request from a client gets its own line.
-  // - A successful answer from a node gets no line of its own. It is mentioned in the line that
-  //   says what the node has just done.
+  // - A successful answer from a node is added to the next line that step() writes for that node.
+  // - Other messages, including requests that a node forwards, add nothing.
   void sent(VirtualTime at, const Packet& packet);
-  // Call this for every message that has arrived or was lost. Adds the message to the Story, the
-  // run's record for reports. This function writes no line to the trace.
+  // Call this for every message that has arrived or was lost. It prints nothing. It only stores the
+  // message in `story_`, from which reports about the run are made later.
   void message_ends(VirtualTime at, const Packet& packet, MessageType type, VirtualTime sent_at,
                     MessageFate fate);
-  // Call this when a message was lost at the moment of sending. Pass false for `by_chance` if a
-  // fault has cut the link from sender to receiver. Pass true for any other cause, such as a random
-  // loss.
+  // Call this when a message was lost at the moment of sending. `by_chance` is true unless the
+  // message was lost because a fault had cut the link from sender to receiver.
   void lost(VirtualTime at, const Packet& packet, bool by_chance);
   // Call this when a message was lost on its way, because its link was cut or reset after the
   // message had been sent.
@@ -98,27 +97,27 @@ class Narrator {
 
   // Writes one line to the trace.
   // - `who` is the subject of the line, such as "fault", "phase" or "client 0".
-  // - `noise` is true if the line reports a message that was lost at random. `tallysim explain`
-  //   treats such a loss like a fault.
-  // - `notes` is for a line about a node. It lists the kinds of events that the node has reported,
-  //   such as winning an election.
+  // - `noise` is true if the line reports a message that was lost at random. Like a fault, such a
+  //   loss may be the cause of a failure, so `tallysim explain` treats both alike.
+  // - `notes` lists the kinds of events that a node has reported, such as winning an election. It
+  //   is empty if `who` is not a node.
   void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
             std::vector<NoteKind> notes = {});
 
  private:
   static constexpr size_t kNobody = ~size_t{0};
-  // The parts of the next trace line about one node. They are collected while the node receives and
-  // handles its input. Afterwards, step() writes the line and clears them.
+  // Each time a node runs, the trace can get one line of the form "causes -> effects". This struct
+  // collects the text for that line. After the node has run, step() prints and clears the text.
   struct Pending {
     std::string causes;
-    // The part of the trace line that lists two things: the answers that the node has sent, and any
-    // messages from the node that were lost.
+    // Text about what the node has sent, such as "answers client 0: 5" or "lost on the way to n2:
+    // ...". Only answers to requests and lost messages are listed.
     std::string effects;
-    // True if the network has dropped one of the node's messages at random. A message that is lost
-    // because its link is cut does not set this flag.
+    // True if `effects` mentions a message that the network has dropped at random. The simulator
+    // calls such losses "noise". A loss on a link that a fault has cut is not noise.
     bool noise = false;
-    // True if the node has just answered a client's read from its own data, so that the trace
-    // should say so. Passing on the leader's answer does not count.
+    // True if the node has just answered a client's read from its own data, rather than passing on
+    // the leader's answer. The trace line then ends with "from its state after entry N".
     bool read = false;
   };
 
@@ -131,8 +130,8 @@ class Narrator {
   TraceReader reader_;
   Story* story_;
   const Workload& workload_;
-  // For each host: the parts of the next trace line about its node, such as the messages that the
-  // node has received. They are collected here until the line is written.
+  // For each host: the text that has been collected for its next line in the trace, such as the
+  // messages that its node has received.
   std::vector<Pending> pending_;
   // The number of the host whose node is running now, or kNobody. If a CHECK fails, the trace names
   // this node.

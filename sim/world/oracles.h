@@ -23,8 +23,8 @@ struct InvolvedRequest {
   // time. `return_ns` is empty if there was no answer.
   int64_t invoke_ns = 0;
   std::optional<int64_t> return_ns = {};
-  // The text that identifies this request in the trace. `tallysim explain` searches for it to find
-  // the lines about the request.
+  // A few words with which the trace describes the request, such as "get c0" for a read of the
+  // counter c0. `tallysim explain` searches the trace for them to find the lines about the request.
   std::string words = {};
 };
 
@@ -33,9 +33,8 @@ struct Violation {
   // The name of the oracle that found the violation. An oracle is a part of the simulator that
   // checks certain rules.
   std::string oracle;
-  // The rule that was broken, as a fixed text without names or numbers, such as "the healed nodes
-  // elect nobody". Two runs count as the same failure if both this field and the field `oracle` are
-  // equal.
+  // What went wrong, as a fixed text without names or numbers, such as "a leader replaced an entry
+  // of its log". Two runs count as the same failure if both this field and `oracle` are equal.
   std::string clause;
   // A description of the violation, with names and numbers.
   std::string message;
@@ -43,8 +42,8 @@ struct Violation {
   uint64_t event = 0;
   // The client operations that are involved in the violation, as positions in the history.
   std::vector<size_t> operations = {};
-  // The client requests that are involved in the violation. Runs with the counter state machine use
-  // `operations` instead, which points into their recorded list of client operations.
+  // The client requests that are involved in the violation. Runs with the counter state machine
+  // leave this empty, and give the same information in `operations`.
   std::vector<InvolvedRequest> requests = {};
   // The index of the log entry that the violation is about, or 0 if it is not about a single entry.
   LogIndex entry = {};
@@ -57,7 +56,7 @@ struct MemberChanges {
   // overwritten by a new leader.
   uint64_t rolled_back = 0;
   // The number of membership changes that were neither committed nor overwritten by a new leader.
-  // For example, the leader crashed before any other node had received the change.
+  // For example, only the leader had the change in its log, and it crashed and never came back.
   uint64_t abandoned = 0;
 };
 

@@ -13,8 +13,8 @@ namespace tally::sim {
 namespace {
 
 // The kinds of random choices that a client makes. For example, kThink chooses the pause before an
-// operation. The constant is passed to draw() (core/draw.h), so that each kind gets its own random
-// numbers. The numbering has gaps, because sim/workload/ uses 4, 6 and others for its own choices.
+// operation. The constant is mixed into the seed, so that each kind gets its own random numbers.
+// The numbering has gaps, because sim/workload/ uses some values for its own choices.
 enum Aspect : uint64_t {
   kThink = 1,
   kKind = 2,
@@ -190,7 +190,8 @@ void SimClients::on_operation(uint32_t number, uint64_t lane_number) {
       percent(bits(lane.id.lane, lane.id.sequence, kLeave), params_.workload().leave_percent());
   if (leaves && client.client->open_count() == 0) client.client->leave_session();
   if (params_.raft().limits_ms() > 0) {
-    // An operator can change the timeout of the Redis port's sessions while they are in use.
+    // In a real server, an operator can change the timeout of a Client that is already in use. To
+    // test this, halve the operation timeout at random, for 25 % of the operations.
     const int halves = percent(bits(lane.id.lane, lane.id.sequence, kHurry), 25) ? 1 : 2;
     client.client->set_timeouts(ms(params_.workload().attempt_timeout_ms()),
                                 ms(params_.workload().operation_timeout_ms()) * halves / 2);
@@ -243,13 +244,13 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   if (!has_sessions_ || lane.operation.manner() == ClientOperation::KEYED ||
       lane.operation.manner() == ClientOperation::ASKED) {
     const uint64_t key = bits(lane.id.lane, lane.id.sequence, kKey);
-    // A command may be executed a second time once its key has expired. So keys expire during the
-    // run only for increments by 0, which may be executed any number of times.
+    // Once an idempotency key has expired, the nodes may execute its command a second time. That is
+    // harmless only for an increment by 0. So give only these commands a short-lived key.
     const bool is_harmless = lane.operation.has_add() && lane.operation.add() == 0;
     const Duration lifetime =
         is_harmless ? ms(params_.workload().attempt_timeout_ms()) : kKeyLifetimeMax;
-    // The nodes limit how many idempotency keys one IP address may use. To test this limit, clients
-    // with an odd number get an address. Origin(0) means that a client has none.
+    // The nodes limit how many idempotency keys one IP address (an Origin) may use. To test this,
+    // odd-numbered clients use their number as their address. The others use 0, which has no limit.
     const uint32_t number = client_of_lane(lane.id.lane);
     lane.key = {{key, draw(key, 0)}, lifetime, Origin(number % 2 == 1 ? number : 0)};
     execute.identity = lane.key;
@@ -281,17 +282,18 @@ void SimClients::guess_session(uint32_t number, const Lane& lane) {
 }
 
 // Returns the secret for a new session, which prevents other clients from using that session. The
-// secret is derived from the id of the operation that needs the session (`lane.id`).
+// secret is derived from `lane.id`. Despite its name, that field identifies the current operation,
+// which is the one that needs the session.
 Bits128 SimClients::session_secret(const Lane& lane) const {
   const uint64_t secret = bits(lane.id.lane, lane.id.sequence, kSecret);
   return {secret, draw(secret, 0)};
 }
 
 // Simulates a client that sends a command to a random node, and restarts before the answer arrives.
-// resume() continues the operation after the restart.
+// After the restart, resume() sends a second request, to repeat the command or ask for its outcome.
 //
-// In half of the cases, the restart is instant. This tests what happens when the requests from
-// before and after the restart arrive almost together, often at different nodes.
+// In half of the cases, the restart is instant. This tests what happens when the two requests
+// arrive almost together, often at different nodes.
 void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
   SimClient& client = clients_[number];
   Lane& lane = client.lanes[lane_number];
@@ -363,9 +365,9 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   SimClient& client = clients_[number];
   const auto& response = std::get<ClientResponse>(envelope.message);
   // The client with the highest number, the prober, tests whether the nodes can still commit
-  // entries. A rejection counts as a success, because the state machine refuses a command only
-  // after its commit. This assumes that no node rejects the prober's command before that, as it
-  // would reject a malformed one.
+  // entries. A rejection proves this too, because the state machine sees a command only after its
+  // commit. We assume that the prober's command is valid, so that only the state machine can reject
+  // it.
   const bool prober = number + 1 == clients_.size();
   const bool decided = response.outcome == Outcome::kOk || response.outcome == Outcome::kRejected;
   if (prober && decided) probe_done_ = true;
@@ -375,9 +377,9 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   flush(number);
 }
 
-// Called when a node has told `client` that its session has expired. Asks the simulator to check
-// that the session was really closed at the log index `index`. `own_session` is the session that
-// the client had before it got this answer.
+// Called after `client` has handled the answer "session expired". Asks the simulator to check that
+// the session was really closed at `index`, the log index given in that answer. Handling the answer
+// may have reset the client's session, so the caller passes the earlier value as `own_session`.
 void SimClients::check_expired(SimClient& client, const SessionId& own_session, LogIndex index) {
   const auto& sends = client.client->sends();
   const bool left = std::any_of(sends.begin(), sends.end(), [](const Client::Send& send) {
@@ -425,16 +427,16 @@ void SimClients::on_node_down(NodeId node, uint64_t crash_number) {
   for (uint32_t client = 0; client < clients_.size(); ++client) {
     const uint64_t notices =
         draw(seed_, static_cast<uint64_t>(Stream::kCrash), node.value(), crash_number, client);
-    // About half of the clients do not notice that the node is down until their requests time out.
-    // Nothing needs to be done for these clients.
+    // Tell only about half of the clients that their connection is broken. The others find out when
+    // their requests time out.
     if (notices % 2 == 0) continue;
     on_refused(client, node);
   }
 }
 
 // Does the pending work of client `number`: sends its requests, records the operations that have
-// ended, and schedules its timer. The class Client does no I/O itself, so call this function after
-// every call on `SimClient::client`.
+// ended, and schedules its timer. A Client object does no I/O itself, and only queues this work. So
+// call flush() after every call of a Client method.
 void SimClients::flush(uint32_t number) {
   SimClient& client = clients_[number];
   while (!client.client->sends().empty() || !client.client->dones().empty()) {
@@ -475,9 +477,9 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (!has_sessions_ && !probe_done_) {
-        // The last client in clients_ sends a test command at the end of the run, and this command
-        // has not succeeded. Try again with a new command. Resending the old one could execute it
-        // twice, because this system has no sessions with which to recognise repeated commands.
+        // This client is the prober, whose command tests whether the nodes can still commit. The
+        // command has not succeeded, so try a new one. Without sessions, the nodes cannot recognise
+        // a repeated command, so resending the old one could execute it twice.
         begin_probe();
       }
     }
@@ -536,9 +538,10 @@ void SimClients::record(Client::Done& done, Lane& lane) {
   // The client never sent a request for this operation. Count it as failed, but do not record it,
   // because it cannot have had any effect.
   if (!first_sent_at) return count(Operation::Status::kFailed);
-  // If `sent_before` is set, the client has sent the command, and then repeated it or asked for its
-  // outcome. The first request may have been executed even if the second one fails. So record the
-  // outcome as unknown if the second request was not applied, or got the answer "expired".
+  // If `sent_before` is set, the client has sent two requests: first the command, and later a retry
+  // or a question about its outcome. `done` describes only the later request. If that request was
+  // not applied, or its session or key had expired, the first one may still have been executed. The
+  // outcome is then unknown.
   const bool undecided =
       sent_before && (done.outcome == Outcome::kNotApplied || done.reason == Reason::kExpired);
   count(work_.record(lane.id, lane.operation,

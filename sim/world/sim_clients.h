@@ -25,13 +25,14 @@ namespace tally::sim {
 
 class Oracles;
 
-// The maximum number of operations that one client can have in flight. A client has this many
-// lanes, and each lane runs one operation at a time. Client 0 has the lanes 1 to 16, client 1 the
-// lanes 17 to 32, and so on. The recorded history of operations shows each lane as a separate
-// client.
+// The maximum number of operations that one client can have in flight. Each of them runs in its own
+// lane, which works like a thread of the client. Lanes are numbered from 1 across all clients: the
+// first client has the lanes 1 to 16, the second 17 to 32, and so on.
+//
+// In the recorded history, the `client` field of an operation holds this lane number.
 inline constexpr uint64_t kLanesPerClient = 16;
-// Returns the client that owns the lane with this number. A lane runs a client's operations one at
-// a time. Client 0 owns the lanes 1 to 16, client 1 the lanes 17 to 32, and so on.
+// Returns the client that owns the lane `number`. A lane is like one thread of a client. Client 0
+// owns the lanes 1 to 16, client 1 the lanes 17 to 32, and so on.
 inline uint32_t client_of_lane(uint64_t number) {
   return static_cast<uint32_t>((number - 1) / kLanesPerClient);
 }
@@ -53,17 +54,17 @@ class SimClients {
              EventQueue& queue, SimNetwork& network, Oracles& oracles, Workload& work,
              bool has_sessions);
 
-  // Schedules the first operations of each client, one for each sequence of operations (Lane) that
-  // it runs in parallel. The last client is left out. It is reserved for probe(), which tests at
-  // the end of the run whether the nodes still work.
+  // Schedules the first operation in each lane (simulated thread) of each client. The last client
+  // is left out. It is reserved for probe(), which tests at the end of the run whether the nodes
+  // still work.
   void start();
   // Prevents all clients from beginning new operations. Operations in flight continue.
   void stop() { stopped_ = true; }
   // Tests whether `nodes` can still commit entries: a special client, the prober, sends one
   // command to them. The prober gives up after `limit`.
   void probe(Duration limit, std::vector<NodeId> nodes);
-  // Returns true if the nodes have committed the test command that probe() sent. A rejection counts
-  // too, because the state machine refuses a command only after its commit.
+  // Returns true if the nodes have committed the test command that probe() sent. It does not matter
+  // whether the state machine then accepted or refused the command.
   bool probe_done() const { return probe_done_; }
 
   void on_receive(uint32_t client, const Envelope& envelope);
@@ -71,14 +72,14 @@ class SimClients {
   // Call this when a client has sent a request to a node that is down. After a short delay, the
   // client notices that its connection is broken.
   void on_refused(uint32_t client, NodeId node);
-  // Begins the client's next operation. A client runs several sequences of operations in parallel,
-  // and `lane` selects the sequence. If a restart of the client has interrupted an operation of
-  // this sequence, continues that operation instead.
+  // Begins the next operation in one lane (simulated thread) of the client. If a restart of the
+  // client has interrupted the lane's previous operation, this function continues that one instead.
   void on_operation(uint32_t client, uint64_t lane);
   // Call this when a client's timer event arrives. Returns true if the client's deadline has come.
-  // The caller must then call on_timer(). Returns false in two cases:
-  // - A newer timer event has replaced this one.
-  // - The client has postponed its deadline. The function then schedules an event for the new time.
+  // The caller must then call on_timer().
+  //
+  // Returns false if a newer timer event has replaced this one. Also returns false if the client
+  // has postponed its deadline, after scheduling an event for the new deadline.
   bool take_timer(uint32_t client, uint64_t generation);
   void on_timer(uint32_t client);
 
@@ -111,25 +112,27 @@ class SimClients {
   // A lane works like a thread of a client: it executes one operation after the other. Lanes run in
   // parallel, so a client with three lanes can have three operations in flight.
   struct Lane {
-    // The id of the most recently begun operation in this Lane, such as "operation 5 of lane 2".
+    // Identifies the operation that was begun last. The id is a pair of numbers: the number of this
+    // lane, and a count of the operations that the lane has begun.
     OperationId id;
     // True while `operation` is in flight.
     bool open = false;
     ClientOperation operation;
     // The idempotency key of the current command: a random id by which the nodes recognise a
-    // repeated request. The client sends it instead of a sequence number if the operation asks for
-    // this (ClientOperation::KEYED or ASKED), or if the nodes do not support sessions.
+    // repeated request. Some operations are marked to use a key instead of a session
+    // (ClientOperation::KEYED and ASKED). If the nodes do not support sessions, all commands use a
+    // key.
     Client::Execute::Keyed key;
-    // The session and the sequence number of the current command. A client that restarts needs them
-    // to send the same command again (ClientOperation::RESUMED). The sequence number is 0 until the
-    // session is open.
+    // The session and the sequence number with which the current command was sent. They are set
+    // only if the client restarts during the command (ClientOperation::RESUMED), and let it repeat
+    // the same request afterwards. The sequence number is 0 until the command has been sent.
     Client::Execute::Numbered numbered;
-    // When the client first sent the command. Set only if the client sends a second request, to
-    // repeat the command or to ask for its outcome. The history must show the operation as
-    // beginning at this time, because the first request may already have been executed.
+    // A client may follow up on a command, by repeating it or by asking for its outcome. In that
+    // case, this is the time of the original request. Otherwise it is nullopt. The history must
+    // show the operation as beginning at this time, because the original may have been executed.
     std::optional<Time> sent_before;
-    // A fixed list of operations that the client executes one after the other. Each Lane of the
-    // client has its own list. Empty if the operations are chosen at random.
+    // The operations that this lane must execute, in order, if the run was given a fixed list.
+    // Empty if the operations are chosen at random.
     std::vector<ClientOperation> given;
   };
   // The connection from a client to one node.
@@ -137,8 +140,8 @@ class SimClients {
     // True if the connection is broken, but the client has not noticed yet. The event in which it
     // will notice is already scheduled.
     bool breaking = false;
-    // True if the node will refuse the client's next connection. The client's requests are then not
-    // sent, and the client is told so.
+    // True if the client's next attempt to connect to this node will fail. flush() then drops the
+    // requests that are queued for the node, and calls Client::on_unreached().
     bool refuses = false;
     uint64_t broken_count = 0;
   };
@@ -153,9 +156,9 @@ class SimClients {
     // different command. The client makes this mistake on purpose (ClientOperation::REUSED), but at
     // most once per sequence number.
     bool newest_reused = false;
-    // A session that survives a restart of the client, or a session with the number 0 if none is
-    // open. Only operations of the kind ClientOperation::RESUMED use it. In these, the client
-    // restarts while it is waiting for an answer, and then continues in the same session.
+    // In some operations (ClientOperation::RESUMED), the client restarts while it waits for an
+    // answer, and then continues in the same session. This is the session for those operations. Its
+    // number is 0 if it is not open.
     SessionId kept_session;
     // The sequence number for the next request in `kept_session`. Like the session, this number
     // survives a restart of the client.
@@ -182,8 +185,8 @@ class SimClients {
   Client::Execute as_request(SimClient& client, Lane& lane);
   void guess_session(uint32_t client, const Lane& lane);
   // Returns true if `lane.operation` is still waiting for a session, and has not sent its command
-  // yet. This happens only in operations marked ClientOperation::RESUMED. For these, the client
-  // opens a session first, so that it can reuse the session after a restart.
+  // yet. This happens only if the client is going to restart during the operation (RESUMED). The
+  // client must then know its session in advance, to repeat the command in it after the restart.
   static bool opens_session(const Lane& lane) {
     return lane.operation.manner() == ClientOperation::RESUMED && lane.numbered.sequence == 0;
   }

@@ -75,9 +75,9 @@ void SimDisk::free_unreferenced_files() {
     if (std::any_of(names_.begin(), names_.end(), refers)) continue;
     if (std::any_of(media_names_.begin(), media_names_.end(), refers)) continue;
     if (file.first_op != kNone || std::any_of(name_changes_.begin(), name_changes_.end(), refers)) {
-      // The file's name is gone, but its data cannot be freed yet: a disk call or an unsynced
-      // change of the directory still refers to it. Set `names_dropped_`, so that the next call of
-      // this function tries again.
+      // The file is deleted, but its data cannot be freed yet: a disk call still uses it, or its
+      // creation, renaming or removal is not synced. This function does nothing while
+      // `names_dropped_` is false, so set the flag again to retry next time.
       names_dropped_ = true;
       continue;
     }
@@ -209,9 +209,10 @@ uint64_t SimDisk::free_bytes() {
 
 // ---- Asynchronous calls, whose completion is reported later ----
 
-// Begins a write, a sync or another call that changes the disk. At this point, a fault may crash
-// the host, or make the call fail by setting `status`. Returns false if the host has crashed, and
-// the call must then not be executed.
+// Begins an operation that changes the disk, such as a write or a sync. The simulator can inject
+// two kinds of faults here:
+// - The host crashes. This function then returns false, and the caller must skip the operation.
+// - The operation fails. This function then sets `status` to the error.
 //
 // `slot` is the file's position in files_, or kNone for a missing file or a call on the directory.
 bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskStatus& status) {
@@ -444,8 +445,8 @@ void SimDisk::complete(uint64_t op_id) {
     if (op.call == DiskCall::kSyncDirectory) {
       make_names_durable(op.covered);
     } else {
-      // This call has created, renamed or removed a file. Such calls complete in the order in which
-      // they were made, so mark the oldest unfinished one as completed.
+      // This call has created, renamed or removed a file, so mark its entry in name_changes_ as
+      // completed. Such calls complete in order, so its entry is the first one not yet marked.
       name_changes_[completed_names()].completed = true;
     }
   }

@@ -108,23 +108,21 @@ enum class DiskCall : uint8_t {
   kRead,
 };
 
-// The kinds of random choices that the simulated disk makes. For each choice, the disk passes the
-// kind and two numbers, `ordinal` and `key`, to SimDiskHost::disk_draw(). Different choices need
-// different arguments, because the same arguments always give the same random number.
+// The kinds of random choices that the simulated disk makes. The disk gets its random numbers from
+// SimDiskHost::disk_draw(), which works like a hash of its arguments. Besides the kind, the disk
+// passes `ordinal` (which disk call the choice is about) and `key` (which sector, or else 0).
 enum class DiskAspect : uint8_t {
-  // The random choice of how long a disk call takes. The arguments of disk_draw() are `key` = 0 and
-  // `ordinal` = the serial number of the disk call. Each file counts its calls separately, and so
-  // does the directory.
+  // Chooses how long a disk call takes. Each call gets its own random number, computed from the
+  // call's serial number. Each file numbers its calls separately, and so does the directory.
   kLatency,
-  // How many of the unsynced changes to one sector survive a crash. The random number for this
-  // choice comes from disk_draw(). Its argument `key` is the number of the sector, and `ordinal` is
-  // the number of the first disk call on the file that is not synced yet.
+  // Chooses how many of the unsynced changes to one sector survive a crash. The random number is
+  // computed from the sector's number and the serial number of the file's oldest unsynced change.
   kCrashSector,
-  // The random choice of a file's size after a crash. To identify this choice, disk_draw() gets the
-  // number of the file's first unsynced disk call as `ordinal`, and 0 as `key`.
+  // Chooses the size that a file has after a crash. The random number is computed from the serial
+  // number of the file's oldest unsynced change.
   kCrashSize,
-  // The random choice of how many unsynced changes to the directory survive a crash. It is made by
-  // calling disk_draw() with `key` = 0, and `ordinal` = the number of the first unsynced change.
+  // Chooses how many unsynced changes to the directory survive a crash. The random number is
+  // computed from the serial number of the oldest of these changes.
   kCrashNames,
 };
 
@@ -135,18 +133,21 @@ class SimDiskHost {
   virtual ~SimDiskHost() = default;
   // Asks the host to call SimDisk::complete(op_id) after `delay` of virtual time.
   virtual void disk_schedule(uint64_t op_id, Duration delay) = 0;
-  // Returns 64 random bits for one choice that the disk makes. `aspect` is the kind of choice (see
-  // DiskAspect), and `ordinal` and `key` tell choices of the same kind apart. `file_key` is a hash
-  // of the file's name, or 0 for the directory. For a given host and seed, the same arguments
-  // always give the same bits.
+  // Returns 64 random bits, for example to choose the latency of a write. For a given host and
+  // seed, the same arguments always give the same bits. The arguments say what the bits are for:
+  // - `file_key`: a hash of the file's name, or 0 for the directory.
+  // - `ordinal`: the serial number of the disk call or directory change.
+  // - `aspect`: what is being chosen (a DiskAspect).
+  // - `key`: the number of the sector if the choice is about one, and otherwise 0.
   virtual uint64_t disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect,
                              uint64_t key) = 0;
-  // Gives the host a chance to crash, which it does by calling freeze(). Called just before the
-  // disk executes a call, and just after the call has completed. A crash before the call means that
-  // it is never executed. A crash after it means that the node never learns the result.
+  // Lets the simulator inject a crash just before a disk call is executed, or just after it has
+  // completed. To do so, this function calls SimDisk::freeze(). In the first case, the disk call is
+  // never executed. In the second case, its result is never reported.
   //
-  // `file` is the name of the file that the call affects. It is empty for sync_directory, and on
-  // completion of a call that creates, renames or removes a file.
+  // `file` is the name of the affected file. It is empty:
+  // - before and after sync_directory(), and
+  // - after create(), rename() and remove().
   virtual void disk_point(DiskPoint point, std::string_view file) = 0;
   // Called after a successful sync, once for each write that the sync has made durable, in the
   // order of the writes. It is not called for unsynced writes that happen to survive a crash. Use
@@ -182,8 +183,9 @@ class SimDisk final : public Disk {
   std::vector<std::string> list() override;
   std::optional<uint64_t> size(std::string_view file) override;
   DiskStatus read(std::string_view file, uint64_t offset, size_t length, std::string& out) override;
-  // Stands in for locking the data directory, and always succeeds. Like PosixDisk::lock(), it also
-  // syncs any writes that a killed process has left in the page cache.
+  // Pretends to lock the data directory, and always succeeds. Like PosixDisk::lock(), it also syncs
+  // any writes that a killed process has left in the page cache. The new process will read that
+  // data and rely on it, so a power loss must not destroy it.
   bool lock() override;
   void start_read(std::string_view file, uint64_t offset, size_t length, std::string* out,
                   DiskToken token) override;
@@ -225,17 +227,18 @@ class SimDisk final : public Disk {
   // none.
   std::string unsynced_files_text() const;
 
-  // The functions rot(), misdirect() and spoil() damage durable data in a file whose name begins
-  // with `prefix`. `place` can be any number, and selects the byte to damage in a repeatable way.
-  // The node notices the damage only when it reads the data.
+  // The next three functions each cause one kind of damage to durable data. They consider only
+  // files whose names begin with `prefix`. `place` selects the byte to damage: it is an offset into
+  // these files, and wraps around if it is too large. The node notices the damage only when it
+  // reads the data.
   //
   // Each function returns a description of the damage, or an empty string if there was nothing to
   // damage.
 
   // Flips one bit of the selected byte.
   std::string rot(uint64_t place, std::string_view prefix);
-  // Simulates a write that went to the wrong place. `place` selects a sector. Its data is copied
-  // over another sector, and the selected sector is filled with zeros.
+  // Simulates a write that went to the wrong sector. The sector that contains the selected byte is
+  // filled with zeros. Its old data overwrites a second sector, chosen by the high bits of `place`.
   std::string misdirect(uint64_t place, std::string_view prefix);
   // Makes the sector that contains the selected byte unreadable.
   std::string spoil(uint64_t place, std::string_view prefix);
@@ -248,9 +251,9 @@ class SimDisk final : public Disk {
   // interrupted, but it must not change the disk any more.
   void freeze() { frozen_ = true; }
   bool frozen() const { return frozen_; }
-  // Simulates the end of the node's process. The disk still executes the calls that the process has
-  // made, but does not report their completion. Unsynced writes stay in the page cache, so only a
-  // later power loss can destroy them.
+  // Simulates the end of the node's process, while the operating system keeps running. Disk calls
+  // in flight still take effect, but their completion is not reported. Unsynced writes survive in
+  // the page cache. A later power loss can still destroy them.
   void detach_client();
   // Simulates a power loss. The node's process ends, as in detach_client(). Then the disk chooses
   // at random which of the unsynced changes survive.
@@ -273,8 +276,8 @@ class SimDisk final : public Disk {
   // result is valid until the next call on this object.
   std::optional<std::string_view> media(std::string_view file) const;
   // Returns the offset just after the last damaged byte of the file, or 0 if the file was never
-  // damaged. If a node reports that it has lost its term and vote, the simulator uses this offset
-  // to check whether the damage can explain the loss.
+  // damaged. A node stores its term and vote in its log files. If it reports them as lost, the
+  // simulator uses this offset to check that the damage could have hit their newest copy.
   uint64_t struck_end(std::string_view file) const;
   // Returns the names of all durable files, sorted.
   std::vector<std::string> media_list() const;
@@ -294,14 +297,14 @@ class SimDisk final : public Disk {
 
   // A write or truncation that is not synced yet.
   struct Dirty {
-    // The position of this write or truncation among all disk calls on the file, counted from 0. It
-    // decides whether a sync makes the change durable: a sync with Op::covered = 5 does so for the
-    // positions 0 to 4.
+    // The serial number of this write or truncation among all disk calls on the file. A sync makes
+    // all changes below a certain serial number durable (see Op::covered).
     uint64_t ordinal = 0;
     uint64_t offset = 0;
     // How many bytes of the file this write or truncation changes, starting at `offset`.
     uint64_t bytes = 0;
-    // The offset in File::dirty_data at which the data of this write or truncation begins.
+    // The offset in File::dirty_data at which the data of this write begins. A truncation has data
+    // too: zeros that replace the bytes that it cuts off.
     uint64_t data = 0;
     // The size of the file after the write or truncation.
     uint64_t size_after = 0;
@@ -322,9 +325,9 @@ class SimDisk final : public Disk {
     std::string name;
     // The durable content of the file, which survives a power loss.
     std::string media;
-    // The offset at which the newest durable write begins. Faults damage only bytes before this
-    // offset. A node could not be expected to report damage in the newest write, because it would
-    // look exactly like an unfinished write after a crash.
+    // The offset at which the newest durable write begins. Damage in that write would look exactly
+    // like a write that a crash has interrupted, so no node could detect it. Faults therefore
+    // damage only bytes before this offset.
     uint64_t newest_offset = 0;
     // The offset just after the last byte that was ever damaged, or 0 if the file was never
     // damaged.
@@ -333,9 +336,8 @@ class SimDisk final : public Disk {
     std::vector<uint64_t> spoiled;
     // The writes and truncations that are not synced yet, in the order in which they were made.
     std::vector<Dirty> dirty;
-    // The data of all the writes in `dirty`, joined together in order. A truncation is stored like
-    // a write of zeros over the bytes that it cuts off, because they must read as zeros if the file
-    // grows again.
+    // The data of all unsynced writes, joined together in order. A truncation that cuts off 100
+    // bytes adds 100 zeros here, because those bytes must read as zeros if the file grows again.
     std::string dirty_data;
     // The queue of calls in flight on this file: the positions of its first and last call in ops_.
     // The calls complete one after the other, in the order of the queue.
@@ -367,19 +369,20 @@ class SimDisk final : public Disk {
     // The file on which this disk call works, as a position in files_. kNone if the call works on
     // the directory.
     uint32_t file = kNone;
-    // The position in ops_ of the next element of a linked list. Each file has a list of its calls
-    // in flight, and so has the directory. One more list links the unused elements.
+    // The unfinished calls on each file form a linked list. So do the unfinished calls on the
+    // directory, and the unused elements of ops_. This is the position in ops_ of the next element
+    // in the same list.
     uint32_t next = kNone;
     DiskToken token = 0;
-    // The number of this call among the calls on the same file, or on the directory. The call's
-    // random latency is computed from this number.
+    // The serial number of this call, from which its random latency is computed. Each file numbers
+    // its calls separately, and so does the directory.
     uint64_t ordinal = 0;
     // For a read: the buffer for the result, and the range to read.
     std::string* out = nullptr;
     uint64_t offset = 0;
     uint64_t length = 0;
-    // For a sync: says which writes it makes durable. The writes to a file are numbered
-    // (Dirty::ordinal), and the sync covers those with a number below this value.
+    // Used only if this call is a sync. The sync makes a write durable if the write's serial number
+    // (Dirty::ordinal) is less than this value.
     uint64_t covered = 0;
   };
 
@@ -449,8 +452,8 @@ class SimDisk final : public Disk {
   // The unsynced creations, renamings and removals of files, in order. Applying them to the durable
   // directory (media_names_) gives the directory that the node sees (names_).
   std::vector<NameChange> name_changes_;
-  // The sequence number of the first element of name_changes_. All creations, renamings and
-  // removals of files in a run are numbered from 0.
+  // The serial number of name_changes_[0]. All changes of the directory share one numbering, which
+  // begins at 0. A change leaves name_changes_ when it becomes durable, so this number grows.
   uint64_t names_ordinal_ = 0;
   // True if there may be a deleted file whose memory has not been freed yet. If false,
   // free_unreferenced_files() can skip its search.
@@ -468,13 +471,13 @@ class SimDisk final : public Disk {
   uint64_t directory_ordinal_ = 0;
   uint32_t first_directory_op_ = kNone;
   uint32_t last_directory_op_ = kNone;
-  // Which unsynced writes have changed which sectors, as pairs of (sector number, position of the
-  // write in File::dirty). settle() uses this list to decide what survives a crash or a failed
-  // sync. It is a member only so that its memory is reused.
+  // A temporary list of the sectors that a file's unsynced writes have changed. Each pair holds a
+  // sector number and the index of the write. settle() uses the list to decide what survives a
+  // crash or a failed sync. It is a member only so that its memory is reused.
   std::vector<std::pair<uint64_t, uint32_t>> touched_;
-  // For each unsynced write to a file (File::dirty): how many of its sectors have survived a crash
-  // or a failed sync. settle() fills this vector, and count_losses() reads it. The vector is kept
-  // between calls only to reuse its memory.
+  // A crash or a failed sync can leave a write only partly on the disk. For each unsynced write to
+  // a file, this vector counts the sectors that did reach the disk. settle() fills it, and
+  // count_losses() reads it. It is a member only so that its memory is reused.
   std::vector<uint32_t> reached_;
   DiskLosses losses_;
 };

@@ -23,9 +23,9 @@ void SimDisk::copy_shared(std::string_view bytes, uint64_t from, uint64_t begin,
               shared_end - shared_begin);
 }
 
-// Makes the file's unsynced writes and truncations durable, oldest first. They are numbered
-// (Dirty::ordinal), and only those with a number below `covered` are included. A sync chooses
-// `covered` so that it includes only calls that had completed when the sync began.
+// Makes the file's unsynced changes durable if their number is below `covered`. A change is a write
+// or a truncation, and changes are numbered and applied oldest first. A sync sets `covered` so that
+// it includes only the changes that had completed when the sync began.
 void SimDisk::make_durable(File& file, uint64_t covered) {
   size_t count = 0;
   while (count < file.dirty.size() && file.dirty[count].ordinal < covered) {
@@ -42,10 +42,11 @@ void SimDisk::make_durable(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
-// Decides at random which parts of the file's unsynced writes and truncations survive a crash or a
-// failed sync, and discards the rest. This affects only the writes and truncations whose number
-// (Dirty::ordinal) is below `covered`. Later ones were not part of the failed sync, so they simply
-// stay unsynced.
+// Simulates what a crash or a failed sync does to the file's unsynced writes and truncations.
+// Random parts of these changes become durable, and the rest is discarded.
+//
+// The changes are numbered, and only those with a number below `covered` are affected. A crash
+// affects all changes. A failed sync does not affect changes that completed after the sync began.
 void SimDisk::settle(File& file, uint64_t covered) {
   touched_.clear();
   size_t count = 0;
@@ -54,9 +55,9 @@ void SimDisk::settle(File& file, uint64_t covered) {
   for (; count < file.dirty.size() && file.dirty[count].ordinal < covered; ++count) {
     const Dirty& dirty = file.dirty[count];
     resized = resized || dirty.size_after != file.media.size();
-    // Keep simulated damage away from this write, because it may become the file's newest one.
-    // Damage there looks like a write that a crash has interrupted, so no node could detect it.
-    // Faults damage only the bytes before newest_offset.
+    // Faults damage only the bytes before newest_offset, because damage in a file's newest write
+    // looks like a write that a crash has interrupted. This write may survive and become the newest
+    // one. So move newest_offset back to its start, if necessary.
     file.newest_offset = std::min(file.newest_offset, dirty.offset);
     size_most = std::max(size_most, dirty.size_after);
     if (dirty.bytes == 0) continue;
@@ -93,10 +94,10 @@ void SimDisk::settle(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
-// Counts in losses_ how many writes a crash or a failed sync has damaged. Looks only at the file's
-// first `count` unsynced calls. A write counts as lost if none of its sectors has reached the disk,
-// and as torn if only some have.
-// REQUIRES: reached_ says how many sectors of each call have reached the disk.
+// Counts in losses_ how many writes a crash or a failed sync has damaged. Looks only at the first
+// `count` elements of file.dirty. A write counts as lost if none of its sectors has reached the
+// disk, and as torn if only some have.
+// REQUIRES: reached_[i] is the number of sectors of file.dirty[i] that have reached the disk.
 void SimDisk::count_losses(const File& file, size_t count) {
   for (size_t i = 0; i < count; ++i) {
     const Dirty& dirty = file.dirty[i];
@@ -111,8 +112,8 @@ void SimDisk::count_losses(const File& file, size_t count) {
   }
 }
 
-// Makes a part of the unsynced change `dirty` durable: only the bytes that lie in the given sector.
-// The change is a write, or a truncation, which counts as writing zeros.
+// Makes one sector of an unsynced write durable. The parameter `dirty` is that write. It can also
+// be a truncation, which is simulated by writing zeros over the bytes that are cut off.
 void SimDisk::apply_sector(File& file, const Dirty& dirty, uint64_t sector) {
   const std::string_view data(file.dirty_data.data() + dirty.data, dirty.bytes);
   const uint64_t begin = sector * kSectorBytes;
@@ -125,8 +126,8 @@ void SimDisk::apply_sector(File& file, const Dirty& dirty, uint64_t sector) {
 // ---- Damage to durable data ----
 
 // Selects the byte that a fault will damage. The candidates are the durable bytes of the files
-// whose names begin with `prefix`. In each file, they end where the newest write begins, because
-// damage there would look like a write that a crash has interrupted.
+// whose names begin with `prefix`. Each file's newest write, and everything after it, is excluded.
+// A node would mistake damage there for a write that a crash has interrupted.
 //
 // The candidates are numbered from 0, with the files sorted by name. `place` is the number of the
 // byte, and wraps around: among 1000 bytes, 2005 selects byte 5.
@@ -165,9 +166,9 @@ std::string SimDisk::misdirect(uint64_t place, std::string_view prefix) {
   if (from.file == kNone) return {};
   File& source = files_[from.file];
   File& target = files_[to.file];
-  // Returns the start and the length of the sector that contains `offset`, cut off where the file's
-  // newest write begins. Faults must spare that write, because a node could not tell damage there
-  // from a write that a crash has interrupted.
+  // Returns the start and the length of the sector that contains `offset`. If the file's newest
+  // write begins inside this sector, returns only the part before that write. A node cannot detect
+  // damage in the newest write, because it looks like a write that a crash has interrupted.
   const auto sector = [](const File& file, uint64_t offset) {
     const uint64_t begin = offset / kSectorBytes * kSectorBytes;
     const uint64_t most = std::min<uint64_t>(file.newest_offset, file.media.size());
@@ -191,7 +192,7 @@ std::string SimDisk::spoil(uint64_t place, std::string_view prefix) {
   File& file = files_[at.file];
   const uint64_t sector = at.offset / kSectorBytes;
   // Do not damage a sector that contains part of the file's newest write. The node would mistake
-  // such damage for a write that a crash has interrupted, so it could not be expected to report it.
+  // the damage for a write that a crash has interrupted, and would not report any damage.
   if ((sector + 1) * kSectorBytes > file.newest_offset) return {};
   const auto where = std::lower_bound(file.spoiled.begin(), file.spoiled.end(), sector);
   if (where == file.spoiled.end() || *where != sector) file.spoiled.insert(where, sector);
@@ -304,10 +305,9 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // Faults must not damage a file's newest write, because that would look like a write interrupted
-  // by a crash. This function has just erased the newest write, and it is not known where the
-  // previous one begins. So treat the whole file as the newest write, until the file is written
-  // again.
+  // Faults damage only the bytes before newest_offset, where the file's newest write begins. The
+  // line above has erased that write, and we do not know where the previous write begins. So use 0,
+  // which keeps faults away from the whole file until it is written again.
   files_[slot].newest_offset = 0;
 }
 

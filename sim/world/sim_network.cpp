@@ -77,8 +77,9 @@ uint64_t SimNetwork::bits(uint32_t link_number, uint64_t ordinal, NetworkAspect 
 // delayed or duplicated. Messages to and from clients can only be delayed.
 SimNetwork::Effects SimNetwork::choose_effects(uint32_t link_number, uint64_t ordinal,
                                                bool between_nodes) const {
-  // Compute one seed for this message, and derive each random decision below from it. This gives
-  // the same numbers as calling bits() for each decision, but is faster.
+  // Compute one seed for this message, and derive each random decision below from it. This is
+  // faster than hashing seed_, the link and `ordinal` again for each decision, as bits() does. The
+  // resulting numbers are the same.
   const uint64_t message =
       draw(seed_, static_cast<uint64_t>(Stream::kNetwork), link_number, ordinal);
   // Returns true if an effect, such as a loss, happens to this message. It always happens if
@@ -98,16 +99,16 @@ SimNetwork::Effects SimNetwork::choose_effects(uint32_t link_number, uint64_t or
   return effects;
 }
 
-// Records what the network has done at random to the message that is being sent, such as losing or
-// delaying it. A later run can then do the same.
+// Records a random effect, such as a loss or a delay, on the message that is being sent. A later
+// run can use the record to repeat this effect.
 void SimNetwork::record(NetworkAspect effect) {
   sending_.effect = effect;
   noise_.push_back(sending_);
 }
 
 bool SimNetwork::is_forced(NetworkAspect aspect) const {
-  // Encoding (kCodec) counts as forced whenever corruption (kCorrupt) is forced, because only an
-  // encoded message can be corrupted.
+  // An effect is "forced" if force() has requested it for this message. Only an encoded message can
+  // be corrupted. So a request to corrupt it (kCorrupt) is also a request to encode it (kCodec).
   if (aspect == NetworkAspect::kCodec) aspect = NetworkAspect::kCorrupt;
   return (forced_mask_ >> static_cast<int>(aspect) & 1) != 0;
 }
@@ -130,8 +131,8 @@ void SimNetwork::force(const std::vector<NoiseEvent>& noise) {
 
 // The first step of send(). It sets two members:
 // - `sending_` identifies the message, so that its loss or delay can be recorded later.
-// - `forced_mask_` says what must happen to the message, such as being lost, if an earlier call of
-//   force() has selected it.
+// - `forced_mask_` says what must happen to the message, such as a loss or a delay. Such effects
+//   are requested in advance by calling force().
 void SimNetwork::begin_send(uint32_t link_number, const Packet& packet) {
   Link& way = links_[link_number];
   const int64_t now_us = queue_.now().time_since_epoch().count() / 1000;
@@ -240,9 +241,10 @@ void SimNetwork::send(Packet&& packet) {
 }
 
 // Returns the active fault that will lose, delay or duplicate this message, or nullopt if there is
-// none. Only faults of the kind MESSAGES are considered. Such a fault may affect a limited number
-// of messages, so this call counts the message against that limit. It also adds the message to
-// struck_, the list of affected messages.
+// none. Only faults that target chosen messages (the kind MESSAGES) are considered.
+//
+// If a fault is found, the function reduces the number of messages that this fault may still
+// affect. It also adds the message to struck_, the list of affected messages.
 std::optional<SimNetwork::Strike> SimNetwork::find_strike(uint32_t from, uint32_t to,
                                                           const Packet& packet) {
   if (strikes_.empty()) return std::nullopt;

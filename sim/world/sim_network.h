@@ -45,9 +45,8 @@ class Narrator;
 // simulator delivers its bytes without interpreting them.
 struct ForeignMessage {
   std::string bytes;
-  // The kind of this message. `name` is what the simulated system calls it, such as "Prepare". If
-  // Tally has a MessageType of that name, such as HEARTBEAT, `type` is that value. Otherwise,
-  // `type` is OTHER.
+  // The kind of this message, in two forms. `name` is the name that the other system uses, such as
+  // "Prepare". `type` is the MessageType with the same name, or OTHER if there is none.
   std::string name;
   MessageType type = OTHER;
   // A description of the message for the trace.
@@ -56,8 +55,8 @@ struct ForeignMessage {
 
 // A message in the simulated network, with its sender and its receiver.
 struct Packet : Envelope {
-  // The packet's message, if the simulated nodes run a system other than Tally. If it is null, the
-  // message is in Envelope::message.
+  // Holds the message if the simulator tests another replicated system instead of ours (Tally).
+  // Otherwise, this pointer is null, and the message is in Envelope::message.
   std::shared_ptr<const ForeignMessage> foreign = nullptr;
 };
 
@@ -73,9 +72,9 @@ enum class MessageFate : uint8_t {
   kIgnored,    // the receiver did not accept the sender (see Cluster::admit())
 };
 
-// Records that the network has lost, delayed, duplicated or corrupted one message at random, so
-// that a later run can do the same. The fields identify the message, for example as "the second
-// heartbeat on link 3 in microsecond 5000".
+// A record of one message that the network has randomly lost, delayed, duplicated or corrupted. A
+// later run can use the record to repeat this effect. The fields identify the message, for example
+// as "the second heartbeat on link 3 in microsecond 5000".
 struct Noise {
   uint32_t link = 0;
   int64_t at_us = 0;
@@ -100,8 +99,8 @@ class SimNetwork {
   // `narrator` must outlive the network.
   void narrate(Narrator* narrator) { narrator_ = narrator; }
 
-  // Replaces the seed, so that from now on the messages get different random delays and losses than
-  // they would have had (see RunSpec::redraw).
+  // Replaces the seed from which the random delays and losses are computed. The simulator does this
+  // in the middle of a run, to see how else the run could have continued.
   void set_seed(uint64_t seed) { seed_ = seed; }
 
   // Makes the network lose, delay, duplicate or corrupt particular messages. `noise` lists these
@@ -177,7 +176,8 @@ class SimNetwork {
   void strike(Strike strike) { strikes_.push_back(std::move(strike)); }
   void end_strike(uint64_t id);
   bool has_struck() const { return !struck_.empty(); }
-  // Returns the messages that MESSAGES faults have affected since the last call.
+  // Returns the messages that were lost, delayed or duplicated by a fault (see strike()) since the
+  // last call.
   std::vector<Struck> take_struck() { return std::exchange(struck_, {}); }
 
   // Makes the network reliable for the rest of the run: ends all faults, and stops losing,
@@ -196,8 +196,8 @@ class SimNetwork {
                                      ? node_count_ + (endpoint.value() - kFirstClient.value())
                                      : endpoint.value() - 1);
   }
-  // Returns how long it takes until a node or client notices a refused or broken connection. The
-  // simulator sends no message for this, so it uses this fixed delay.
+  // Returns the longest normal latency of a message. The simulator also uses this value as the time
+  // that a client needs to notice a refused or broken connection.
   Duration plain_latency() const { return Duration(params_.latency_us_max() * 1000); }
 
   // How many messages the network has corrupted on purpose, to test whether the receivers notice
@@ -219,12 +219,12 @@ class SimNetwork {
   // A request from force() to lose, delay or otherwise disturb one future message. It is removed
   // when that message is sent.
   struct Forced {
-    // The earliest sending time of the message to disturb, in microseconds.
+    // The request ignores messages that are sent before this time, in microseconds.
     int64_t at_us;
     // The type of the message to affect, or nullopt for any type.
     std::optional<MessageType> type;
-    // Counts down to the message that will be disturbed. 1 means the next message that matches
-    // `at_us` and `type`, 2 means the one after it, and so on.
+    // Says which message to affect: 1 means the next one, 2 the one after it, and so on. Only
+    // messages that have the right `type` and are sent at `at_us` or later are counted.
     uint64_t left;
     NetworkAspect effect;
   };
@@ -249,8 +249,8 @@ class SimNetwork {
     VirtualTime busy_until{};
     // The microsecond in which this link last sent a message, and the types of all messages that it
     // sent in that microsecond. With these, a message can be described as "the second heartbeat at
-    // 1500 microseconds". A later run can then find the same message, for example to lose it again
-    // (see Noise).
+    // 1500 microseconds". The network uses such descriptions to record which messages it has lost
+    // or delayed, so that a failing run can be reproduced.
     int64_t sent_at_us = -1;
     std::vector<MessageType> sent_types;
     // The losses, delays and other disturbances that force() has scheduled for future messages on
@@ -311,11 +311,12 @@ class SimNetwork {
   std::vector<Slot> slots_;
   std::vector<uint32_t> free_slots_;
   std::vector<Noise> noise_;
-  // Identifies the message that send() is handling now. If this message is lost or delayed at
-  // random, record() saves this value. A later run can then repeat exactly this loss or delay.
+  // Describes the message that send() is handling now: its link, time and type. If the message is
+  // lost or delayed at random, record() adds this description to the list noise_. A later run can
+  // use that list to lose or delay the same messages.
   Noise sending_;
-  // What force() has requested for the message that is being sent, such as a loss or a delay. There
-  // is one bit for each NetworkAspect.
+  // The effects that must happen to the message that is being sent, with one bit for each effect,
+  // such as a loss or a delay. These effects were requested in advance by calling force().
   uint32_t forced_mask_ = 0;
   std::vector<Strike> strikes_;
   std::vector<Struck> struck_;

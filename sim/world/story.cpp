@@ -42,9 +42,9 @@ void Story::begin_event(const Event& event, uint64_t origin) {
   if (happened_.back().endpoint != kNowhere) follow(happened_.back().endpoint);
 }
 
-// Records that the current event happens on the host or client `endpoint`. An earlier event on the
-// same host or client may have influenced it, so the latest such event is recorded as one of its
-// causes.
+// Records where the current event happens. `endpoint` is the number of a host or a client. The
+// previous event on this endpoint may have influenced the current event, so it is recorded as a
+// cause.
 void Story::follow(uint32_t endpoint) {
   uint64_t& last = last_[endpoint];
   if (last > 0 && last < happened_.size()) happened_.back().before.push_back(last);
@@ -181,8 +181,8 @@ std::vector<Story::Line> Story::past_of(const std::vector<uint64_t>& events) con
   return lines;
 }
 
-// Finds the events that wrote a trace line for which `matches` returns true. Returns the number
-// that identifies each of these events.
+// Returns the ids of the events that have a matching line in the trace. A line matches if
+// `matches(line)` is true. An event's id is its number in the run, counted from 1.
 template <class Matches>
 std::vector<uint64_t> Story::events_with(Matches matches) const {
   std::vector<uint64_t> events;

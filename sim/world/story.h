@@ -44,8 +44,8 @@ class Story {
     // True if the line reports a fault or the random loss of a message. `tallysim explain` leaves
     // out most of what happened before the first such line.
     bool is_fault = false;
-    // The kinds of events that this line reports, such as NoteKind::became_leader. Used only for
-    // lines that describe what a node did.
+    // What the node did according to this trace line, such as NoteKind::became_leader. Empty if the
+    // line does not describe an action of a node.
     std::vector<NoteKind> notes = {};
 
     bool tells(NoteKind kind) const {
@@ -124,8 +124,8 @@ class Story {
     std::string text;  // see Host::entry_text()
   };
 
-  // A client's request and its answer, as text. Used only for state machines other than the
-  // counters, because requests for counters are recorded in RunResult::history.
+  // A client's request and its answer, as text. Not used if the nodes run the state machine that
+  // stores counters. Requests to that state machine are recorded in RunResult::history instead.
   struct Request {
     uint64_t lane = 0;  // one of the client's concurrent sequences of operations
     bool is_read = false;
@@ -139,14 +139,15 @@ class Story {
   // Creates a Story without any events, for a run with this many hosts and clients.
   explicit Story(uint32_t host_count, uint32_t client_count);
 
-  // Begins the next event of the run. `origin` is the number of the event that scheduled it, or 0
-  // if it was scheduled before the first event.
+  // Begins the next event of the run. `origin` is the number of the earlier event that caused this
+  // one, for example by sending the message that arrives now. `origin` is 0 if the simulator
+  // scheduled `event` while setting up the run.
   void begin_event(const Event& event, uint64_t origin);
   // Records that the current event involves `host`. An event normally belongs to one host or
   // client, but a fault may act on several hosts, and calls this for each of them.
   void touch(uint32_t host);
-  // Records a line of trace text as part of the event that the simulator is handling now. `who` is
-  // the node, client or other part of the run that the line is about.
+  // Adds a line to the trace, and remembers that the current event has produced it. `who` says what
+  // the line is about: the name of a node or a client, or a word such as "fault".
   void add_line(VirtualTime at, std::string_view who, std::string_view text, bool is_fault,
                 std::vector<NoteKind> notes = {});
   // Records a message that has just arrived or was just lost. Sets its Message::event to the number
@@ -155,8 +156,9 @@ class Story {
   // Marks the most recently added message as ignored by its receiver.
   // REQUIRES: this message was sent to a node.
   void ignore_last_message();
-  // Call this after each wake-up of the host's node. Records that the node has now handled all
-  // messages that were waiting for it, by setting their Message::event to the current event.
+  // Call this each time the node on `host` has run. The node has then handled all messages that
+  // were waiting for it. So this function records that these messages were handled in the current
+  // event.
   void node_ran(uint32_t host);
   // Records the current state of the host and the entries of its log, if they have changed.
   void see_host(const Host& host);
@@ -186,8 +188,8 @@ class Story {
   // Returns the events that have a trace line about `who`, as a list of event numbers. `who` is the
   // name of a node or a client, or a word such as "fault" or "phase".
   std::vector<uint64_t> events_about(std::string_view who) const;
-  // Finds the events that wrote a trace line containing `text`. Returns the number that identifies
-  // each of these events.
+  // Searches the trace for lines that contain `text`. Returns the events that produced these lines,
+  // as a list of event numbers.
   std::vector<uint64_t> events_that_tell(std::string_view text) const;
   // Returns, for each host and each client, which event happened there last. Events are identified
   // by their numbers, and 0 means that none has happened there. The hosts come first in the vector.
@@ -213,21 +215,20 @@ class Story {
   // All events so far. The event with number N is at position N - 1.
   std::vector<Happened> happened_;
   // For each host and each client: the number of its last event, or 0 if it has had none. The hosts
-  // come first in the vector. An event is recorded as a cause of the next event on the same host or
-  // client.
+  // come first in the vector. When a new event happens on a host or client, the event stored here
+  // is recorded as a cause of the new one.
   std::vector<uint64_t> last_;
   std::vector<Message> messages_;
   // For each host: the messages that have arrived, but that its node has not handled yet. They are
   // stored as positions in messages_.
   std::vector<std::vector<size_t>> unhandled_;
   std::vector<NodeState> node_states_;
-  // For each host: the position of its newest element in node_states_, or nullopt if it has none
-  // yet. see_host() compares the node's current state with that element, and records the state only
-  // if it has changed.
+  // For each host: the index in node_states_ of the host's last recorded state, or nullopt if there
+  // is none yet. see_host() records a new state only if it differs from this one.
   std::vector<std::optional<size_t>> latest_state_;
   std::array<std::vector<Detail>, kTopicCount> details_;
-  // The last recorded description of each host, with one text per Topic, such as its open sessions.
-  // see_detail() uses it to skip texts that have not changed.
+  // For each host: the last recorded text about each part of its state (Topic). One such part is
+  // the list of open sessions. see_detail() records a new text only if it differs from the last.
   std::vector<std::array<std::string, kTopicCount>> latest_details_;
   std::vector<FaultSpan> faults_;
   std::vector<LogEntry> log_entries_;

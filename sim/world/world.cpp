@@ -20,8 +20,8 @@ std::unique_ptr<Cluster> make_cluster(const RunSpec& spec, const HostEnv& env, W
   return std::make_unique<ForeignCluster>(env, std::move(system), is_traced);
 }
 
-// Returns the ids of the nodes that the simulator heals at the end of the run.
-// These nodes must then show that they can commit entries again.
+// Returns the ids of the nodes that the simulator heals (restarts and reconnects) at the end of the
+// run. These nodes must then show that they can commit entries again.
 std::vector<int64_t> nodes_to_heal(const RunSpec& spec) {
   const std::unique_ptr<System> system = make_system(spec.params);
   if (system == nullptr || !system->needs_all_nodes()) {
@@ -132,8 +132,8 @@ void World::redraw() {
 }
 
 // Handles one event. Returns false if the event was skipped, because it belongs to a timer that has
-// since been cancelled or set again. A skipped event is left out of both the count and the hash of
-// the run's events.
+// since been cancelled or set again. A skipped event does not increase event_count_, and does not
+// change the hash that is used to compare runs.
 bool World::dispatch(const Event& event) {
   if (spec_.redraw && !is_redrawn_ && event.at >= spec_.redraw->from) redraw();
   switch (event.kind) {
@@ -216,8 +216,8 @@ void World::begin_local_read(Host& host) {
 void World::dispatch_to_host(const Event& event) {
   Host& host = *hosts_[event.who];
   if (event.kind == EventKind::kStart) {
-    // Start the node, unless a fault is keeping its host down. In that case, the node starts when
-    // the fault ends.
+    // Try to start the node. start_node() does nothing if a fault is keeping the host down. The
+    // node then starts later, when that fault ends.
     faults_.start_node(host);
     return;
   }
@@ -289,12 +289,12 @@ void World::after_step(Host& host) {
   narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
 }
 
-// Extends the safety phase, in which clients send requests and faults happen, if the clients have
-// received almost no answers. Such a run would prove nothing. Returns true if it has extended the
-// phase, which it does at most once.
+// A run proves nothing if its clients have received almost no answers. In that case, this function
+// gives them more time, by extending the first phase of the run (the safety phase). Returns true if
+// it has extended the phase, which it does at most once.
 //
-// Only runs that include a period without faults are extended. In these runs, the clients are meant
-// to get answers, but heavy message loss can make that period too short.
+// The phase is extended only if it was planned to include a "calm" period, in which no faults
+// happen. The clients should get answers in that period, but random message loss can prevent this.
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;

@@ -67,8 +67,8 @@ struct RunSpec {
 
   // The members below choose what is recorded. They have no influence on the run.
 
-  // The name of the file in scenarios/ whose faults this random run begins with. Empty for most
-  // runs.
+  // Some random runs are variations of a file in scenarios/, and begin with the faults from that
+  // file. This is the name of the scenario. Empty for all other runs.
   std::string begins_like;
   // If true, the run records which event led to which other event, and World::story() returns this
   // record after the run.
@@ -82,8 +82,9 @@ struct RunSpec {
   // If this is not null, the run regularly writes a hash of all its events so far to this file.
   // Comparing the files of two runs shows where the runs begin to differ.
   std::FILE* trail = nullptr;
-  // The events numbered trail_first to trail_last are written to the file `trail` in detail. Each
-  // gets its own line, with a description of the event and a hash of all events so far.
+  // The range of event numbers for which the file above (`trail`) gets more detail. Each event in
+  // this range gets its own line, with the hash and a description of the event. This shows exactly
+  // at which event two runs begin to differ.
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
 };
@@ -98,9 +99,10 @@ struct RunResult {
   enum class Verdict : uint8_t { kOk, kViolation, kVacuous, kUndecided };
   Verdict verdict = Verdict::kOk;
   // Explains the verdict in words:
-  // - For kVacuous: why the run proves nothing.
-  // - For kUndecided: why the checker has no result.
-  // - For a scenario that passed because it expected a violation: that violation.
+  // - If the run proves nothing (kVacuous), the text says why.
+  // - If the checker has no result (kUndecided), the text says why.
+  // - Some scenarios pass only if they cause a violation. If such a scenario has passed, the text
+  //   describes the violation.
   //
   // In all other cases, the text is empty.
   std::string reason;
@@ -111,8 +113,8 @@ struct RunResult {
   // Comparing these values shows roughly where two runs begin to differ.
   std::vector<uint64_t> checkpoints;
   // The low 16 bits of the run's hash (`digest`) after each event. Comparing the lists of two runs
-  // shows at which event the runs begin to differ. An extra value at the end is taken after the
-  // final state of the nodes was added to the hash.
+  // shows at which event the runs begin to differ. The list ends with one extra value, which also
+  // covers the final state of the nodes.
   std::vector<uint16_t> marks;
   uint64_t event_count = 0;
   Duration sim_time{0};
@@ -176,7 +178,7 @@ class World {
   // REQUIRES: RunSpec::explain is true.
   const Story& story() const { return *story_; }
   // Returns the result of a run that was aborted because a CHECK failed with this `message`. The
-  // result reports the failure as a violation, with "check" in Violation::oracle.
+  // result reports the failure as a violation, and names "check" as its source.
   RunResult result_of_failed_check(const std::string& message);
 
  private:
@@ -220,15 +222,15 @@ class World {
   RunResult result_;
 
   Phase phase_ = Phase::kSafety;
-  // True once the run has switched to the seed in RunSpec::redraw. The switch gives the rest of the
-  // run different random delays, losses and election timeouts.
+  // True once the run has switched to a second seed (RunSpec::redraw). The switch shows how else
+  // the run could have continued, with different random delays, losses and election timeouts.
   bool is_redrawn_ = false;
   uint64_t event_count_ = 0;
   // The message that is being delivered. This is a member, and not a local variable, so that its
   // memory is used again for the next message.
   Packet arrived_;
-  // A description of the current event. print_trail() writes it to the file RunSpec::trail if the
-  // user wants details of this event. Empty if RunSpec::trail is null.
+  // A description of the current event, which print_trail() may write to a file for comparing runs.
+  // Empty if the user has not asked for that file (RunSpec::trail).
   std::string described_;
 };
 

@@ -37,8 +37,8 @@ std::string_view kind_name(EventKind kind) {
 }  // namespace
 
 // Returns a short description of the event, such as "at 5000 ns: n1 timer".
-// REQUIRES: the event has not been handled yet. Afterwards, the network no longer stores the
-// message that the event delivers.
+// REQUIRES: the event has not been handled yet. Handling a delivery removes the message from the
+// network, and this function needs to read that message.
 std::string World::describe(const Event& event) const {
   const auto ns = event.at.time_since_epoch().count();
   std::string who = fmt::format("n{}", event.who + 1);
@@ -69,10 +69,10 @@ std::string World::describe(const Event& event) const {
   return fmt::format("at {} ns: {} {}", ns, who, what);
 }
 
-// Writes a hash of the run so far to the file RunSpec::trail, so that two runs can be compared.
-// Normally, only every 64th event gets a line, of the form "trail EVENT_NUMBER HASH". The events
-// with numbers from RunSpec::trail_first to trail_last all get a line, which also describes the
-// event.
+// Writes a hash of the run so far to a file (RunSpec::trail), so that two runs can be compared. A
+// line is written after every 64th event, with the event's number and the hash. The user can also
+// choose a range of events (RunSpec::trail_first to trail_last). Each event in this range gets a
+// line, which also describes the event.
 void World::print_trail() {
   if (described_.empty()) return;
   const std::string described = std::exchange(described_, "");

@@ -3,10 +3,10 @@
 
 namespace tally::sim {
 
-// Decides the verdict on the run. Checks the answers that the clients received, and then whether
-// enough has happened for the run to prove anything. If there is already a violation, both checks
-// are skipped. Even then, the function records the clients' operations, so that people can
-// investigate the failure.
+// Decides the verdict on the run. First checks the answers that the clients received. Then checks
+// that the run has tested something, for example that an entry was committed. Both checks are
+// skipped if there is already a violation. The clients' operations are always recorded, so that
+// people can investigate a failure.
 void World::judge() {
   clients_.finish();
   cluster_->finish_local_reads();

@@ -155,10 +155,9 @@ class Verdicts(unittest.TestCase):
         for counter_number in range(20 if os.environ.get("TALLY_SANITIZE") else 60):
             for exit_code, history in histories.items():
                 operations = both_signs if counter_number % 2 else AMBIGUOUS
-                # One history must make the checker report a violation (exit code 1). In this
-                # history, all counters from number 17 onwards get wrong answers. The number is
-                # arbitrary. The output must always name counter 17, however many threads the
-                # checker uses.
+                # The history for exit code 1 must contain a violation. So give wrong answers to all
+                # its counters from number 17 onwards (17 is arbitrary). However many threads the
+                # checker uses, it must report the first wrong counter, number 17.
                 if exit_code == 1 and counter_number >= 17:
                     operations = STALE if counter_number % 3 else both_signs[:3]
                 if exit_code == 4 and counter_number % 5 == 3:
@@ -208,9 +207,9 @@ class Verdicts(unittest.TestCase):
     def test_every_unknown_says_why(self):
         chain = [unknown(10 * i + k, 1, 0, 2 ** k, upper=10**9) for i in range(9) for k in range(9)]
         # Build a history that the checker cannot judge in a few search steps. It has 30 increments
-        # that were rejected because they would have exceeded their upper bound. No successful
-        # increment raised the counter that high. So for each rejection, the checker must search for
-        # a cause among the increments whose outcome is unknown.
+        # that were rejected because the counter would have exceeded a limit. Each rejection is
+        # correct only if the counter was already high enough. But only increments with an unknown
+        # outcome can have raised it, so the checker must search for the ones that did.
         for j in range(30):
             chain += [operation(1000 + j, 1, 5, 10 + 2 * j, delta=10**9 - 400 - 37 * j, upper=10**9,
                                 status="rejected", reason="bounds"),
@@ -234,9 +233,8 @@ class Verdicts(unittest.TestCase):
 
     def test_clock_error_widens_intervals(self):
         # In the history STALE, an increment returns at time 10, but a get that begins at time 20
-        # does not see it. This is allowed only if the two may have overlapped. With a clock error
-        # of 5, the increment may really have returned at 15, and the get may have begun at 15. An
-        # error of 4 is not enough.
+        # does not see it. This is allowed only if the two overlap, at least for an instant. A clock
+        # error of 5 closes the gap: 10 + 5 = 20 - 5. An error of 4 does not.
         self.assertEqual(run(STALE, "--max-clock-error", "4").returncode, 1)
         self.assertEqual(run(STALE, "--max-clock-error", "5").returncode, 0)
 
@@ -286,9 +284,9 @@ class Output(unittest.TestCase):
         said = run(bounded).stdout
         self.assertIn("by their bounds none goes beyond 8: client 1 seq 1", said)
         self.assertNotIn("no unanswered one was sent", said)
-        # This history is a violation. Two gets return 5 and then 10, and the only increments are
-        # +2, +3 and +3, all with an unknown outcome. Reaching 5 uses up +2 and +3. The remaining +3
-        # cannot raise the counter from 5 to 10.
+        # No correct counter can produce this history. Its only increments are +2, +3 and +3, and
+        # each may or may not have been applied. The first get returns 5, which needs +2 and +3. The
+        # second get returns 10, but the remaining +3 can raise the counter only to 8.
         both = [unknown(1, 1, 0, 2), unknown(2, 1, 0, 3), unknown(3, 1, 0, 3), get(4, 1, 1, 2, 5),
                 get(5, 1, 3, 4, 10)]
         said = run(both).stdout
@@ -330,9 +328,9 @@ class Refusals(unittest.TestCase):
         self.refused(bad_name, ":1: unknown field `x?[31m`")
 
     def test_the_first_of_several_is_named(self):
-        # Lines 2, 4 and 6 are wrong, and the error message must name the earliest, line 2. This is
-        # not the one that the checker finds first: it examines the clients in order of their
-        # numbers, and client 1 has its error in line 6.
+        # The first two arguments of add() are the client and its sequence number. Three lines are
+        # wrong: line 2 (client 9), line 4 (client 8) and line 6 (client 1). The checker examines
+        # client 1 first, but its error message must still name the earliest line, 2.
         lines = [add(9, 1, 0, 1, 1, 1), add(9, 1, 2, 3, 1, 2), add(8, 1, 0, 9, 1, 3),
                  add(8, 2, 5, 9, 1, 4), add(1, 1, 0, 1, 1, 5), add(1, 1, 2, 3, 1, 6)]
         self.refused(lines_of(lines) + "oops\n", "history.jsonl:2: client 9", "twice")

@@ -178,9 +178,9 @@ TEST(CheckerHandMade, UnknownSaysWhereAndWhy) {
   EXPECT_EQ(check_history(history, {}).verdict, Verdict::kOk);
 }
 
-// The history has about 50,000 unanswered increments, and a get whose result requires almost all of
-// them to have been applied. The checker must handle them in bulk. It must not need a search step
-// or a stack frame for each one.
+// The history has about 50,000 increments that got no answer, so each may or may not have been
+// applied. A get then returns a value so high that almost all of them must have been applied. The
+// checker must handle them in bulk, without a search step or a stack frame for each one.
 TEST(CheckerHandMade, AGapThatTakesThousands) {
   constexpr int64_t kThreeCount = 50'000;
   History history;
@@ -222,10 +222,10 @@ TEST(CheckerHandMade, MemoryRunsOutWithAReason) {
   }
 }
 
-// The history has 1200 unanswered increments, and 200 increments that were rejected because the
-// counter was too high. The checker must show that the unanswered increments could have raised the
-// counter high enough. It should not need a search for each rejection: the highest counter value
-// that any rejection needs also explains all the others.
+// The history has 200 increments that were rejected because the counter would have exceeded a
+// limit. The checker must show that 1200 other, unanswered increments could have raised the counter
+// high enough for these rejections. It should search only once, for the rejection that needs the
+// highest counter value. That value is then high enough for the other 199 too.
 TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   History history;
   for (int64_t i = 0; i < 1200; ++i) {
@@ -254,11 +254,11 @@ TEST(CheckerHandMade, AViolationComesDownToWhatContradicts) {
   // there is only one decrement. The checker must blame all three increments.
   const History three = parse_history("+1->1 [0,1]; +1->1 [4,5]; -1->0 [2,9]; +1->1 [6,7]");
   EXPECT_EQ(check_history(three, {}).culprits, (std::vector<size_t>{0, 1, 3}));
-  // In this history, an increment by 1 with the upper bound 5 is wrongly rejected while the counter
-  // is 3. The checker blames only the rejection.
+  // The counter is 3, so an increment by 1 with the upper bound 5 should succeed. In this history,
+  // it is rejected ("rej"). The checker reports only this rejection as the culprit.
   //
-  // `culprits_contradict` says whether the blamed operations prove the violation without the
-  // others. Here it must be false, because only the other operations show that the counter was 3.
+  // `culprits_contradict` is true if the culprits alone prove the violation. Here it must be false:
+  // the proof also needs the other operations, which show that the counter was 3.
   const History forced = parse_history("+3->3 [0,1]; rej+1<=5>=3 [5,6]; +2->5 [8,9]");
   const CheckResult late = check_history(forced, {});
   EXPECT_EQ(late.verdict, Verdict::kViolation);

@@ -135,8 +135,8 @@ std::vector<int64_t> draw_deltas(TestRandom& random) {
 
 // Chooses the settings for a random history that imitates the simulator's clients:
 // - All increments have the same sign.
-// - All increments have the same bound for the counter's value.
-// - Each size of increment is a multiple of the next smaller one, as in 1, 10 and 100.
+// - All increments set the same limit on how far the counter may go.
+// - The increments add amounts such as 1, 10 and 100, where each amount divides the next.
 Shape draw_simulator_shape(TestRandom& random) {
   static const std::vector<std::vector<int64_t>> kChains = {{1, 10, 100}, {1, 2, 4}, {1, 3, 9},
                                                             {1, 10},      {2, 4, 8}, {5}};
@@ -293,9 +293,9 @@ TestCase make_small_case(uint64_t seed) {
   TestCase result;
   result.options.initial = draw_initial(random);
   if (random.chance(10)) result.options.max_clock_error_ns = random.between(1, 3);
-  // In half of the cases, let the checker consider only one or two possible orderings of the
-  // operations at a time. It then often guesses wrong and must backtrack, so that even small test
-  // cases exercise the backtracking.
+  // The checker searches for a valid order of the operations, and keeps `beam_width` candidates
+  // after each step. In half of the cases, let it keep only one or two. It then often drops the
+  // right candidate and must backtrack, so even small test cases exercise the backtracking.
   if (random.chance(50)) result.options.beam_width = static_cast<size_t>(random.between(1, 2));
   const Shape shape = draw_shape(random, result.options.initial, random.chance(30));
   execute_all(random, shape, result);

@@ -38,8 +38,8 @@ bool agrees(const TestCase& small) {
 // the operations that the checker blames for a violation. If it blames the right ones, the copy is
 // still a violation.
 //
-// Other increments that may have changed the counter stay in the copy, but with an unknown outcome.
-// All remaining operations are removed.
+// An operation that is not a culprit is removed if it cannot have changed the counter. Otherwise,
+// it stays in the copy, but its outcome becomes unknown.
 TestCase with_only_culprits(const TestCase& small, const std::vector<size_t>& culprits) {
   TestCase open = small;
   open.history.clear();

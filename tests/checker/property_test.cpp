@@ -269,10 +269,10 @@ TEST(CheckerLongHistories, BothSignsFromLinesInNoOrder) {
   EXPECT_EQ(check_history(history, {}).verdict, Verdict::kViolation);
 }
 
-// The checker must accept a correct history even if it runs short of memory. This history has so
-// many possible orders that the search has to forget states that it has already visited. The test
-// runs the checker with the default memory limit, and then with only 6 MiB. The second run is
-// harder, because the search can also store fewer points to backtrack to.
+// The checker must accept a correct history even if it runs short of memory. The operations in this
+// history can be ordered in so many ways that the search cannot remember all states that it has
+// visited, even with the default memory limit. A second run with only 6 MiB is harder still,
+// because the search can then also save fewer earlier states for backtracking.
 TEST(CheckerLongHistories, ManyOrdersToForget) {
   TestRandom random(7);
   History history;

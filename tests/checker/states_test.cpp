@@ -1,6 +1,6 @@
 // The checker searches for an order of the operations that explains all answers. These tests check
-// that the search skips unnecessary steps. Such steps do not change any verdict, but they make the
-// search slower.
+// that the search skips useless steps, such as applying a +1 and a -1 that cancel each other out.
+// Useless steps would not change the checker's result, but would slow it down.
 #include "sim/checker/states.h"
 
 #include <gtest/gtest.h>
@@ -39,9 +39,9 @@ class CheckerStates : public testing::Test {
   void SetUp() override {
     next_.clear();
     space_.make_start(direct_);
-    // Prepare two search states in which the counter is 0. The state in direct_ has applied no
-    // increments. The state in detour_, built here, has applied both unanswered increments, +1 and
-    // -1.
+    // The history has two increments, +1 and -1, that may or may not have been executed. Prepare
+    // two states of the checker's search: direct_ assumes that neither was executed, and detour_
+    // assumes that both were. The counter is 0 in both states.
     detour_ = direct_;
     space_.expand_closure(detour_, 0);
     keep_from(detour_, 1, kClassCount);
@@ -100,10 +100,10 @@ CounterOps ops_behind_three(int64_t last_invoke) {
   return ops;
 }
 
-// Runs one step of the checker's search, and returns the number of valid orders that it finds: 1 or
-// 0. The history has an increment from 3 to 5 that returns at time 10. Before that, three
-// unanswered increments by 1 must take the counter from 0 to 3. The last of the three is invoked at
-// `last_invoke`, which may be too late.
+// Returns 1 if the checker finds a valid order for the following history, and 0 if not:
+// - An increment takes the counter from 3 to 5, and returns at time 10.
+// - Three increments by 1 get no answer. They must first take the counter from 0 to 3. Two of them
+//   are invoked at time 0, and the third at `last_invoke`.
 size_t several_lead_up(int64_t last_invoke) {
   const CounterOps ops = ops_behind_three(last_invoke);
   const CheckOptions options;
@@ -114,8 +114,8 @@ size_t several_lead_up(int64_t last_invoke) {
   next.clear();
   space.make_start(start);
   space.expand_directed(start, 0, false, next);
-  // Three increments by 1 are needed to get the counter from 0 to 3. With the argument `false`,
-  // expand_directed() may apply only one of them, so it finds no next state.
+  // The call above searches for increments that take the counter from 0 to 3. It finds none,
+  // because `false` forbids combining several increments, and a single +1 is not enough.
   EXPECT_TRUE(next.states.empty());
   space.expand_directed(start, 0, true, next);
   for (const State& state : next.states) {
@@ -127,8 +127,8 @@ size_t several_lead_up(int64_t last_invoke) {
 
 TEST(CheckerDirectedSteps, EqualOnesAreUsedTogether) {
   EXPECT_EQ(several_lead_up(0), 1u);
-  // Three unanswered increments by 1 must raise the counter to 3 before an increment from 3 to 5
-  // returns at time 10. So the third increment by 1 may be invoked at time 10, but not at time 11.
+  // The argument is the time at which the last of three +1 increments is invoked. Another increment
+  // depends on all three, and returns at time 10. So 10 is just in time, and 11 is too late.
   EXPECT_EQ(several_lead_up(10), 1u);
   EXPECT_EQ(several_lead_up(11), 0u);
 }

@@ -51,9 +51,9 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   EXPECT_EQ(validate_history(history), "");
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) is open");
-  // A client's operations must not overlap, and operation 0 runs from time 0 forever. That leaves
-  // one valid place for operation 1: it begins and ends at time 0. It then counts as having ended
-  // before operation 0 began.
+  // Operation 0 begins at time 0 and never returns. A client's operations must not overlap, so
+  // operation 1 is valid only if it comes first. Let it begin and end at time 0. The tie with the
+  // start of operation 0 does not count as an overlap.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");
@@ -147,10 +147,10 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // verify_linearization() must reject a list that returns to an earlier counter. The function
-  // tracks only one counter's value, and resets that value to 0 whenever the counter changes. The
-  // list below increments counter A, moves on to counter B, and then reads 0 from A. After the
-  // reset, this wrong answer would look correct.
+  // verify_linearization() must reject an order in which one counter's operations are not adjacent.
+  // The reason is that it tracks only one value, and resets it to 0 when it gets to another
+  // counter. The order below increments counter A, uses counter B, and then reads 0 from A. After
+  // the reset, this wrong answer would look correct.
   history_[1].value = 0;
   expect_wrong({0, 3, 1}, "do not stand together");
 }

@@ -41,9 +41,9 @@ SNAPSHOT_SECONDS = 1
 
 NOT_APPLIED = ("-TRYAGAIN NOT_APPLIED", "-CLUSTERDOWN NOT_APPLIED")
 SUSTAINED_SECONDS = 3
-# The load that overloads a node through Tally's own protocol: 256 clients with 64 requests in
-# flight each. That is more than the WAITING_MAX requests that may wait in a node. Half as many
-# clients do not overload the node.
+# To overload a node through Tally's own protocol, 256 clients keep 64 requests in flight each. That
+# is 16,384 requests, but a node queues at most WAITING_MAX. Half as many clients do not overload
+# the node.
 NATIVE_CLIENTS, NATIVE_PIPELINE = 256, 64
 # REDIS_CLIENTS clients are enough to overload a node, whereas it can keep up with
 # REDIS_SUSTAINED_CLIENTS. Each client sends crowd.BATCH requests at a time.
@@ -141,9 +141,8 @@ class Crowd:
     # means that the idle connections cost 10 %. There is one ratio for each repetition of the
     # measurement.
     ratios: list
-    # For each round: the throughput with idle connections, divided by the throughput without them,
-    # when the clients use Tally's own protocol instead of the Redis protocol. Empty if this was not
-    # measured.
+    # Like `ratios` above, but for clients that use Tally's own protocol instead of the Redis
+    # protocol. Empty if this was not measured.
     native_ratios: list
     slow: crowd.CutOff
     slow_bound: int  # how much memory a node may use because of slow readers
@@ -191,9 +190,10 @@ def slow_readers(tally, binaries):
     reads, increments, native = SLOW
     hello, question = crowd.native_words(binaries / "tallyctl", tally.leader)
     before = crowd.resident_bytes(pid)
-    # Give the counter a 19-digit value, so that the answers are long and fill the buffers sooner.
-    # Most clients send GET rather than INCR. Increments would make the log grow, and the log's
-    # memory would be hard to tell apart from the memory for the answers.
+    # This test measures how much memory the node uses for unread answers. Give the counter a
+    # 19-digit value, so that the answers are long and fill the buffers sooner.
+    #
+    # Most clients send GET, because INCR makes the log grow, which would distort the measurement.
     ask_redis(port, "INCRBY", "slow", str(SLOW_BEGINS))
     with contextlib.ExitStack() as stack:
         readers = [stack.enter_context(crowd.SlowReaders(*each)) for each in (

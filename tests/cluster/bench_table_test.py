@@ -83,9 +83,9 @@ def expect_judged():
 
 def main():
     expect_judged()
-    # Both systems are half as fast in the second round, as on a busy computer. This must not affect
-    # the comparison. So our speed is divided by theirs separately for each round. This gives 2, 2
-    # and 3, and the median is 2.
+    # runs() takes one speed for each of three rounds. In round 2, both systems drop to half their
+    # speed, as on a busy computer. To cancel out such noise, the table compares them round by
+    # round: 2000/1000, 1000/500 and 3000/1000. The median of these ratios is 2.
     results = {OURS: runs(2000, 1000, 3000), THEIRS: runs(1000, 500, 1000, syncs=None)}
     lines, compared, verdicts = line(results, ">=", 2)
     expect(len(lines), 3, "lines")

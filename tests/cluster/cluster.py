@@ -132,8 +132,9 @@ class Cluster:
         self.control_port = ports[3 * nodes]
         self.links = dict(zip(pairs, ports[3 * nodes + 1:]))
         self.processes = {}
-        # For each node: the length of its log file just before its latest start. If the file is
-        # longer now, the current process has printed something.
+        # Each node's printed output is appended to a file. This is the file's length just before
+        # the node's latest start. If the file is longer now, the current process has printed
+        # something.
         self.log_began = {}
         self.proxy_process = None
 
@@ -195,8 +196,8 @@ class Cluster:
         redis = []
         if self.redis_ports:
             redis = ["--redis-listen", f"{self.host(node)}:{self.redis_ports[node]}"]
-        # If each node has its own virtual network, the nodes listen on addresses that other
-        # computers could reach. Without TLS, tallyd allows this only with --insecure.
+        # If each node has its own virtual network, the nodes cannot use 127.0.0.1. Without TLS,
+        # tallyd listens on an address other than loopback only if it gets --insecure.
         insecure = ["--insecure"] if self.wires else []
         tls = ["--tls", str(self.tls / f"node{node}")] if self.tls else []
         return [*entry, *self.entry, str(self.binaries / "tallyd"), *insecure, *tls,

@@ -117,9 +117,9 @@ class Bench:
         self.arguments = arguments
         self.binaries = arguments.binaries
         self.home = home
-        # The measurements: for each pair (load, system), a list with one result per round. The
-        # special key "floors" holds this computer's raw latencies for a disk sync and a network
-        # round trip.
+        # Maps (workload, tested system) to a list of results, one for each repetition of the
+        # benchmark. The special key "floors" holds the lowest latencies that this computer allows:
+        # those of a bare disk sync and a bare network round trip.
         self.results = {}
         self.missing = []  # measurements that were not possible, and the reasons
         self.has_redis = shutil.which("redis-server") and shutil.which("redis-benchmark")

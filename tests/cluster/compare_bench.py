@@ -33,8 +33,9 @@ REDIS_LEVELS = {
     "Redis protocol, 16 connections x 16: increments per second": (16, 16),
 }
 SEEDS_PER_ROUND = 20
-# Both clusters are replaced with new ones after this many rounds. Otherwise, a cluster that is a
-# little faster by chance would keep its advantage in all rounds.
+# The old and the new program each run in a cluster of their own. A cluster can happen to be a
+# little faster for as long as it runs. To average this out, both clusters are replaced with fresh
+# ones after this many rounds.
 ROUNDS_PER_CLUSTER = 25
 # If the confidence interval is wider than this, the comparison needs more rounds.
 INTERVAL_WIDTH_MAX = 0.05
@@ -48,10 +49,10 @@ def median_interval(values):
     """
     ordered = sorted(values)
     count = len(ordered)
-    # `margin` says how many list positions the interval extends to each side of the middle. Each
-    # value lies below the true median with probability 1/2, like a coin toss. So the number of such
-    # values has the standard deviation sqrt(count) / 2. 95 % confidence needs 1.96 standard
-    # deviations.
+    # Each value lies below the true median with probability 1/2, like a coin toss. So the true
+    # median's position in `ordered` varies like the number of heads in `count` tosses: it is count
+    # / 2 on average, with the standard deviation sqrt(count) / 2. For 95 % confidence, go 1.96
+    # standard deviations to each side.
     margin = 1.96 * math.sqrt(count) / 2
     low = max(0, math.floor(count / 2 - margin))
     high = min(count - 1, math.ceil(count / 2 + margin))

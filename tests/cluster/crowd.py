@@ -128,8 +128,9 @@ class SlowReaders:
     def __init__(self, port, count, question, greeting=b""):
         self.question = question * max(1, 16_384 // len(question))
         self.taken_at = {}  # when the node last accepted data, by connection
-        # The node first stops reading from such a client, and later disconnects it. This is the
-        # longest time between the two, in seconds.
+        # If a client does not read its answers, the node first stops reading its requests, and
+        # later disconnects it. This is the longest delay measured so far between the two, in
+        # seconds.
         self.stalled = 0
         for _ in range(count):
             connection = connect(port, small=True)
@@ -163,8 +164,8 @@ class SlowReaders:
 class CutOff:
     """What happened to the clients that never read, and to another client at the same time."""
     left: int  # clients that were not disconnected in time
-    # The longest time, in seconds, for which a client stayed connected after the node had stopped
-    # reading its requests.
+    # The node first stops reading the requests of a client that never reads, and later disconnects
+    # it. This is the longest measured delay between these two steps, in seconds.
     stalled: float
     served: int  # how many increments of another, normal client were answered
     longest: float  # the longest latency of these increments, in seconds

@@ -70,8 +70,8 @@ def test_counts_and_survives_the_leader():
                 told = json.loads(cluster.ctl("--json", "get", "each", "--node", str(node)).stdout)
                 expect((told["value"], told["node"]) == (round_number, node), f"{node}: {told}")
                 expect(told["confirmed_by"] == "majority", f"{node}: {told}")
-        # An increment returns a token. A read with this token returns a value that contains the
-        # increment, no matter which node answers.
+        # An increment returns a token, which identifies its log entry. A read that passes this
+        # token must see the increment, no matter which node answers.
         token = json.loads(cluster.ctl("--json", "inc", "each", "0").stdout)["token"]
         for node in cluster.ids:
             told = cluster.ctl("get", "each", "--at-least", token, "--node", str(node)).stdout
@@ -134,9 +134,9 @@ def test_a_key_counts_once():
         said = json.loads(cluster.ctl("--json", *outcome, "order-4712", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
 
-        # With `--for 1s`, the idempotency key expires after one second, and is forgotten after
-        # another second. The cluster then no longer knows that the increment was applied. `tallyctl
-        # outcome` must report "unknown", and not "never applied".
+        # With `--for 1s`, the idempotency key is valid for one second, and the cluster deletes it
+        # one second after that. The cluster then no longer knows that the increment was applied.
+        # `tallyctl outcome` must report "unknown", and not "never applied".
         cluster.ctl("inc", "other", "--once", "short", "--for", "1s")
         time.sleep(2.5)
         said = cluster.ctl("outcome", "other", "--once", "short", code=4).stdout
@@ -268,8 +268,8 @@ def test_members_change_while_the_cluster_counts():
             said = cluster.ctl("members", "replace", str(dead), f"4={cluster.address(4)}").stdout
             expect("4: a majority is 2" in said, said)
 
-            # The number of the dead node can be used again: add a node with this number and an
-            # empty disk to the group.
+            # The dead node's id can be reused: add a node with this id and an empty disk to the
+            # group.
             cluster.join(dead)
             said = cluster.ctl("members", "add", f"{dead}={cluster.address(dead)}", "--learner")
             expect(f"node {dead} is a learner" in said.stdout, said.stdout)
@@ -348,9 +348,9 @@ def test_a_node_that_was_down_meets_new_members():
 
 
 def test_a_node_catches_up_through_old_lists_of_members():
-    # Node 3 is down while nodes 4 and 5 join the group. Then node 3 restarts, and the new leader,
-    # node 5, sends it the missing log entries. One of these entries is an old list of members
-    # without node 5. This list must not make node 3 disconnect from its leader.
+    # Node 3 is down while nodes 4 and 5 join the group. Then node 3 restarts, and gets the missing
+    # log entries from the new leader, node 5. One entry is an old list of members, in which node 5
+    # is still missing. Node 3 must not conclude that node 5 is an outsider and disconnect from it.
     with Cluster(BIN, nodes=5, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
@@ -358,9 +358,9 @@ def test_a_node_catches_up_through_old_lists_of_members():
         for node in (4, 5):
             cluster.join(node)
             cluster.ctl("members", "add", f"{node}={cluster.address(node)}")
-            # Write 700 log entries after adding each node, so that node 3 does not receive both
-            # additions in the same message. With a single client, each increment gets its own
-            # entry.
+            # Node 3 must later receive the list of members without node 5 in an earlier message
+            # than the list with node 5. So put more log entries between the two lists than fit into
+            # one message. With a single client, 700 increments make 700 entries.
             cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.ctl("transfer", "5")
         cluster.start(3)
@@ -369,9 +369,9 @@ def test_a_node_catches_up_through_old_lists_of_members():
 
 def test_a_new_node_catches_up_although_all_earlier_members_have_left():
     # The group has a single member, which is replaced three times: node 1 by node 2, then by node
-    # 3, and finally by node 4. Node 4 copies the log from node 3. Partway through, its copy lists
-    # only the earlier members, so node 3 looks like an outsider. Node 4 must still accept the
-    # remaining entries from node 3.
+    # 3, and finally by node 4. Node 4 copies the log from node 3, and learns from this log who the
+    # members are. Partway through, it has not yet reached the entry that adds node 3, so node 3
+    # looks like an outsider. Node 4 must still accept the remaining entries from node 3.
     with Cluster(BIN, nodes=4, flags=FAST, starts=1) as cluster:
         cluster.wait_leader()
         for node in (2, 3, 4):
@@ -404,9 +404,9 @@ def test_a_paused_node_meets_new_members():
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
         cluster.pause(3)
-        # Node 3 must not receive the entry that adds node 4. So first write 700 other entries,
-        # which the paused node 3 cannot acknowledge. With so many entries unacknowledged, the
-        # leader sends it no more.
+        # The test needs node 3 to know nothing about node 4. So first write 700 entries, which the
+        # paused node 3 cannot acknowledge. The leader limits the unacknowledged data per follower,
+        # so it will not send node 3 the later entry that adds node 4.
         cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.join(4)
         cluster.ctl("members", "add", f"4={cluster.address(4)}")
@@ -416,11 +416,11 @@ def test_a_paused_node_meets_new_members():
 
 
 def test_a_new_disk_gets_no_vote_from_a_stranger():
-    # Two nodes without data must not elect a leader, because committed data would be lost:
+    # Nodes 2 and 3 end up without data. If they elected a leader, committed data would be lost:
     # 1. Nodes 1 and 2 commit an increment. Node 3 has never run.
     # 2. Node 1 stops. Node 2 loses its disk and comes back empty.
-    # 3. Node 3 starts. It has never met the old node 2. Even so, it must not mistake the empty node
-    #    for the old one and elect a leader with it.
+    # 3. Node 3 starts for the first time, so it does not know that node 2 once had data. Even so,
+    #    the two must not elect a leader.
     with Cluster(BIN, flags=FAST) as cluster:
         for node in cluster.ids:
             cluster.kill(node)
@@ -528,9 +528,9 @@ def test_members_changes_are_refused_with_a_reason():
         said = cluster.ctl("members", "add", f"9={cluster.address(leader)}", code=2).stderr
         expect("node" in said, said)
         expect("not a member" in cluster.ctl("members", "promote", "9", code=2).stderr, "promote 9")
-        # Node 4 starts with a wrong list of peers, which contains only itself. So it would refuse
-        # the leader, and could never get the log. `tallyctl members add` must refuse to add such a
-        # node.
+        # A new node accepts connections only from the nodes in its list of peers. Node 4 starts
+        # with a wrong list that contains only itself, so it could never get the log from the
+        # leader. `tallyctl members add` must refuse to add such a node.
         peers_of = cluster.peers
         cluster.peers = lambda node=None: new if node == 4 else peers_of(node)
         cluster.join(4)
@@ -558,9 +558,9 @@ def test_members_changes_are_refused_with_a_reason():
         expect("could not go on" in said and f"node {down}" in said, said)
         said = cluster.ctl("members", "replace", str(up), new, code=3).stderr
         expect(f"Did you mean to replace node {down}?" in said, said)
-        # Start the dead node again with an empty data directory, so that it is a new node with the
-        # old id. Then plan to replace the dead node by this new one. All three members would then
-        # be running, so --plan must say that the group can survive one failure.
+        # Restart the dead node with an empty data directory. It keeps its id, but counts as a new
+        # node, which must replace the old member. Do a dry run of this replacement with --plan. All
+        # three members would then be running, so the output must say that one of them may fail.
         shutil.rmtree(cluster.data(down))
         cluster.join(down)
         plan = cluster.ctl("--json", "members", "replace", str(down),
@@ -580,9 +580,9 @@ def test_nodes_are_updated_one_after_the_other():
     def versions(cluster):
         return [(node.get("version"), node.get("group_version")) for node in cluster.status()]
 
-    # Update the nodes one by one from version 11 of the protocol to version 12. Old and new nodes
-    # must understand each other meanwhile, although version 12 has new message fields, such as a
-    # node's --priority. The group as a whole must use version 11 (see group_version) until all
+    # Update the nodes one by one from protocol version `now` to `now + 1`. The newer version has
+    # more message fields, such as the node's priority, but old and new nodes must still understand
+    # each other. The group as a whole must use the older version (see group_version) until all
     # nodes are updated.
     now = 11
     with Cluster(BIN, flags=(*FAST, "--priority", "3"),
@@ -829,22 +829,22 @@ def test_a_full_disk_frees_what_it_can():
         print(f"NOT RUN test_a_full_disk_frees_what_it_can: {why_not}")
         return
     with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:
-        # Use small log files (segments), and leave all other settings at their defaults. By
-        # default, the node keeps up to 16 MiB of log entries that a snapshot already covers
+        # By default, the node keeps up to 16 MiB of log entries that a snapshot already covers
         # (kept_log_bytes). When its disk is full, it must delete these entries anyway to make room.
+        # It can delete only whole log files (segments), so make these files small.
         config.write("segment_bytes: 1048576")
         config.flush()
         flags = (*FAST, "--config", config.name)
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
-            # Write several log files, which the node can later delete to make room. They must be
-            # larger in total than the space that the file system reserves for root. The test runs
-            # as root, so it fills this reserve too, and the node sees no free space until the whole
-            # reserve is free again.
+            # Write several log files, which the node can later delete to make room. The file system
+            # reserves some space for root, and this test runs as root, so it fills that reserve
+            # too. Freed space first refills the reserve, and only the rest counts as free. So the
+            # log files together must be larger than the reserve.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
             # Before filling the disk, wait until the node has finished preparing its next log file,
-            # wal-*.new. Otherwise, the node would fail to finish this file and give its space back,
-            # so the disk would not stay full.
+            # wal-*.new. Otherwise, the node would give up on the unfinished file and free its
+            # space, so the disk would not stay full.
             while list(cluster.data(1).glob("wal-*.new")):
                 cluster.ctl("bench", "--clients", "1", "--operations", "500")
             filler = cluster.disks[1].fill()
@@ -864,9 +864,9 @@ def test_a_full_disk_frees_what_it_can():
             expect(code == 503 and words in text, f"{code} {text}")
             refused = cluster.ctl("--timeout-ms", "1000", "inc", "hits", code=3).stderr
             expect("disk_full" in refused, refused)
-            # Free 300 KiB of the file that fills the disk. This is enough for a snapshot, but not
-            # for a new log file. So the node can continue only if it takes a snapshot and then
-            # deletes its old log files.
+            # The file `filler` keeps the disk full. Shorten it by 300 KiB. This makes enough room
+            # for a snapshot, but not for a new log file. So the node can continue only if it takes
+            # a snapshot and then deletes its old log files.
             os.truncate(filler, filler.stat().st_size - (300 << 10))
             until = time.monotonic() + 30
             while "the disk has room again" not in cluster.log(1):
@@ -1030,9 +1030,9 @@ def test_the_file_node_and_the_log_are_of_one_directory():
         flipped = text[:peer.start(1)] + str((int(peer[1]) + 1) % 10) + text[peer.end(1):]
         (data / "NODE").write_text(flipped)
         refused("NODE: damaged, its checksum does not fit", "Bring it back from any copy")
-        # Try to make the node believe that it has never run. The line `batch` in the file NODE
-        # shows that a log existed, so remove both this line and the log. The node must notice that
-        # the checksum of NODE is now wrong.
+        # Try to make the node believe that it has never run. Delete its log, and also the line
+        # `batch` in the file NODE, which records how far the log was written. NODE contains a
+        # checksum, so the node must notice the edit and refuse to start.
         (data / "NODE").write_text(re.sub(r"^batch: \d+\n", "", text, flags=re.MULTILINE))
         for file in data.glob("wal-*"):
             file.unlink()
@@ -1047,9 +1047,9 @@ def test_the_file_node_and_the_log_are_of_one_directory():
             shutil.copy(another.data(node) / "NODE", data / "NODE")
         ids = [re.search(r"directory_id: (\d+)", file.read_text())[1]
                for file in (whole / "NODE", data / "NODE")]
-        # The node must find out by itself that its log does not belong to the copied file NODE. So
-        # stop the other nodes. Otherwise, they would reject its new directory id before it has read
-        # its log.
+        # The log and the file NODE each store the id of their data directory, and the two ids now
+        # differ. The node must notice this by itself. So stop its peers, which would otherwise
+        # reject the unknown id in NODE before the node has read its log.
         others = [each for each in cluster.ids if each != node]
         for each in others:
             cluster.kill(each)
@@ -1169,10 +1169,10 @@ def test_an_outdated_directory_is_noticed_and_repaired():
 
 
 def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
-    # Each node remembers how long the logs of its peers are. It must save this on disk within a few
-    # seconds after a peer reconnects. To test this, kill all nodes, and give node 3 an outdated
-    # copy of its data directory. Then restart only nodes 2 and 3. Node 2 must still be able to tell
-    # node 3 that its log used to be longer.
+    # Each node remembers how long its peers' logs are, so that it can warn a peer that has lost
+    # entries. A peer reports its length when it connects, and the node must save it on disk within
+    # a few seconds. To test this, kill all nodes, and give node 3 an outdated copy of its data
+    # directory. Then restart only nodes 2 and 3. Node 2 must still warn node 3.
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.wait_equal()
@@ -1252,10 +1252,10 @@ def test_the_log_says_that_a_follower_has_lost_entries():
             cluster.wait_equal()
             return f"n{node} lacks entry" in cluster.log(leader)
 
-        # Try several times, because the follower sometimes notices by itself that it has lost an
-        # entry, and the leader then logs nothing. This happens if the follower reported the length
-        # of its log to its peers just before it was killed. They then tell it this length when it
-        # restarts.
+        # Try several times, because the leader does not always get the chance to report the loss.
+        # Sometimes the follower tells its peers the length of its log just before it is killed.
+        # After the restart, the peers remind it of this length. The follower then sees by itself
+        # that its log has become shorter.
         expect(any(is_noticed_by_leader() for _ in range(20)), cluster.log(leader))
 
 
@@ -1503,7 +1503,8 @@ def test_a_read_without_a_majority_fails_fast():
 def test_dev_cluster():
     """Tests the commands of `./dev cluster` in the way in which README.md describes them."""
     # Keep all of the cluster's ports above 61,000. Other tests never use such ports, and the
-    # operating system rarely does. The cluster's ports range from base - 1700 to base + 1100.
+    # operating system rarely does. tools/dev/cluster.py derives the ports from `base`. With the
+    # range below, they all lie between 61,100 and 65,500.
     base = random.SystemRandom().randrange(62_800, 64_400)
     with tempfile.TemporaryDirectory() as home:
         environment = dict(os.environ, TALLY_CLUSTER_DIR=home, TALLY_CLUSTER_PORT=str(base))
@@ -1681,8 +1682,8 @@ class LastWords:
                 break
             client.sendall(data)
         self.listener.close()
-        # Close the connection to the client with a reset, as after a crash. A normal close would be
-        # delayed, because the thread that runs pass_on() is still waiting in recv() on this socket.
+        # Break the connection to the client with a reset, as after a crash. A plain close() is not
+        # enough: another thread is waiting in recv() on this socket, which would keep it open.
         client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         client.shutdown(socket.SHUT_RDWR)
         client.close()
@@ -1705,9 +1706,10 @@ def test_one_foreign_address_does_not_decide():
         for value in range(1, 13):  # half of the clients try the node of the other cluster first
             expect(good.ctl("inc", "hits", peers=both).stdout == f"{value}\n", "a plain increment")
 
-        # `wall` is a proxy that passes the increment on to the node, but breaks the connection
-        # before the answer gets back. The only other node that the client knows belongs to a
-        # different cluster, and cannot help. So the client must report that the outcome is unknown.
+        # The client knows two addresses. The first is the proxy `wall`, which delivers the
+        # increment but breaks the connection before the answer gets back. The second belongs to a
+        # different cluster, so a retry there cannot help. The client must report that the outcome
+        # is unknown.
         wall = LastWords(good.ports[1], frames=0)
         peers = f"1=127.0.0.1:{wall.port},2={foreign.address(1)}"
         began = time.monotonic()
@@ -1729,8 +1731,9 @@ def test_one_foreign_address_does_not_decide():
             expect("not belong to cluster" in said and "other" not in said, repr(said))
         expect_within(5, time.monotonic() - began, "eight refusals")
 
-        # One node refuses the client's handshake, and the other node is down. So the client never
-        # gets to send the increment, and tallyctl must say that it is safe to try again.
+        # `both` lists two nodes. Node 1 is killed here. Node 2 belongs to a different cluster, and
+        # refuses the client. So the increment is never sent, and tallyctl must say that it is safe
+        # to try again.
         good.kill(1)
         done = good.ctl("--timeout-ms", "500", "inc", "hits", peers=both, code=3)
         good.ctl("--timeout-ms", "500", "status", peers=both, code=3)

@@ -25,8 +25,8 @@ from native_client import text
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 TABLE = "/v1/tables/hosts/records"
-# Two search conditions that find the same records, because 99 is the highest rack. Tally can use an
-# index for "=", but not for "notin".
+# Racks are numbered 0 to 99, so "rack is 99" and "rack is not in 0..98" find the same records.
+# Tally can use an index for the first condition, but not for the second.
 WITH_INDEX = "rack=99"
 WITHOUT_INDEX = f"rack notin ({','.join(map(str, range(99)))})"
 

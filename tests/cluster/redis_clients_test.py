@@ -252,12 +252,12 @@ def test_libraries_count_through_leader_kills():
             "node-redis": ["node", str(HERE / "clients/node_redis.js")],
         }
         environment = dict(os.environ, NODE_PATH=str(NODE_MODULES))
-        # Start two clients with each library:
+        # Start two clients for each Redis library listed above:
         # - The client named "followers" knows only the two followers, which stay up while it runs.
         # - The client named "all" knows all nodes. It connects first to the leader, which the test
         #   will kill.
         #
-        # A client keeps sending increments until the test deletes its file in `files`.
+        # The files in `files` are stop signals: a client sends increments while its file exists.
         files = {where: pathlib.Path(home) / f"count-{where}" for where in ("followers", "all")}
         began = {}
         for name, command in libraries.items():
@@ -282,9 +282,9 @@ def test_libraries_count_through_leader_kills():
             time.sleep(1.5)
             cluster.start(killed)
             time.sleep(1)
-            # This loop kills the original leader twice, and then whichever node leads by then. That
-            # may be one of the original followers. So after the second kill, stop the clients that
-            # know only these followers and rely on them staying up.
+            # Rounds 0 and 1 kill the first leader. Round 2 kills the current leader, which may be
+            # any node. The clients named "followers" need their two nodes to stay up, so stop these
+            # clients before round 2. Deleting their file tells them to stop.
             if round_number == 1:
                 files["followers"].unlink()
                 for (_, where), process in began.items():
@@ -576,8 +576,8 @@ def test_bytes_that_no_library_sends():
         with Client(port) as client:
             expect(client.ask("INCR alive") == b":2\r\n", "others are served")
         grown = memory_kib(process) - before
-        # The node must have grown by less than 64 MiB. Builds with AddressSanitizer are exempt,
-        # because they hold on to freed memory for a while.
+        # The node's memory use must have grown by less than 64 MiB. Builds with AddressSanitizer
+        # are exempt, because they hold on to freed memory for a while.
         expect(grown < 64 << 10 or "TALLY_SANITIZE" in os.environ, f"the node grew by {grown} KiB")
         until = time.monotonic() + PATIENCE
         while b"cut off" not in (cluster.home / f"node{leader}.log").read_bytes():
@@ -598,8 +598,8 @@ def test_many_connections_and_slow_readers():
     with Tally(BIN, within=None, redis=True) as tally:
         done = connections(tally, BIN, seconds=1, rounds=2)
         print("   " + done.line().replace("\n", "\n   "))
-        # A bad measurement may only mean that the computer is busy. So raise TooSlow, which makes
-        # the test runner try again before it reports a failure.
+        # A measurement can miss its limit just because the computer is busy. So raise TooSlow,
+        # which makes the test runner try again before it reports a failure.
         failures = done.failures(busy_ratio=0.5)
         if failures:
             raise TooSlow("; ".join(failures))

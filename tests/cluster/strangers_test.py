@@ -72,8 +72,9 @@ def test_idle_connections_lock_out_nobody():
             with connect(cluster.redis_ports[leader], "127.0.0.1") as client:
                 client.sendall(b"INCR hits\r\n")
                 expect(client.recv(100) == b":2\r\n", "others can count with Redis clients")
-            # Now open the idle connections from the same IP address that the normal clients use.
-            # `tallyctl status` must still work.
+            # So far, the idle connections came from another IP address, so the node could still
+            # make room for normal clients. Now open 300 more from the normal clients' own address.
+            # These clients are then locked out, but `tallyctl status` must still work.
             for connection in occupy(cluster.ports[leader], hello, 300, "127.0.0.1"):
                 stack.enter_context(connection)
             said = cluster.ctl("status", peers=only).stdout
@@ -173,7 +174,8 @@ def test_one_address_cannot_take_all_sessions():
             return next(node.get("sessions", 0) for node in cluster.status()
                         if node["id"] == leader)
 
-        # Start 20 clients and then kill them, so that their sessions stay open.
+        # Start 20 clients and kill them. A killed client cannot close its session, so 20 sessions
+        # stay open.
         before = session_count()
         command = [str(BIN / "tallyctl"), "--peers", only, "bench", "--clients", "20",
                    "--seconds", "60"]
@@ -226,9 +228,9 @@ def test_strangers_leave_the_redis_ports_their_sessions():
 
 
 def test_long_answers_cannot_fill_the_memory():
-    # The nodes remember the answers of each session, in case the client repeats its requests. Here,
-    # a hostile client tries to fill the memory of all nodes by provoking the longest possible
-    # answers.
+    # Every node stores the answers to a client's recent requests, in case the client repeats them.
+    # So long answers cost memory on all nodes. Here, a hostile client tries to fill this memory by
+    # sending requests with the longest possible answers.
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         hello, _ = native_words(BIN / "tallyctl", leader)
@@ -283,8 +285,8 @@ def test_one_address_cannot_take_all_keys():
             cluster.ctl("inc", "hits", "--once", f"mine-{i}")
         cluster.ctl("transfer")
         cluster.wait_leader()
-        # Wait until the followers know about all the idempotency keys. A follower can then refuse
-        # the next increment itself, instead of forwarding it to the leader.
+        # The next increment exceeds the limit on idempotency keys. Wait until the followers have
+        # all the keys, so that a follower refuses the increment itself instead of forwarding it.
         cluster.wait_equal()
         done = cluster.ctl("inc", "hits", "--once", "one-more", code=3)
         expect("keys_full" in done.stderr and "--keys-per-address-max" in done.stderr, done.stderr)
@@ -292,9 +294,10 @@ def test_one_address_cannot_take_all_keys():
 
 
 def test_a_few_addresses_cannot_take_all_keys():
-    # The cluster has room for 40 idempotency keys, but increments can use only 38. Two are reserved
-    # for questions about an earlier increment, such as `tallyctl outcome`. Such a question stores
-    # the key too, so that the increment cannot be applied later.
+    # The cluster has room for 40 idempotency keys, but increments can use only 38. The other two
+    # are reserved for `tallyctl outcome`, which asks whether an increment was applied. If the
+    # increment's key is unknown, the cluster stores it, so that the increment cannot still be
+    # applied after the user has got the answer.
     with Cluster(BIN, flags=("--keys-max", "40"), redis=True) as cluster:
         leader = cluster.wait_leader()
 
@@ -309,17 +312,17 @@ def test_a_few_addresses_cannot_take_all_keys():
                         return used
             return 40
 
-        # Increments can store 38 idempotency keys in all, and each client address may take half of
-        # the places that are still free. So the first address stores 19 keys, the second 10 of the
-        # remaining 19, and so on.
+        # The cluster accepts 38 idempotency keys for increments. Each client address may use half
+        # of the remaining room, rounded up. So the first address gets 19 of 38 keys, the second 10
+        # of 19, and so on.
         taken = [fill(last_byte) for last_byte in range(10, 14)]
         expect(taken == [19, 10, 5, 2], f"{taken}")
         expect(cluster.ctl("inc", "hits", "--once", "mine").stdout == "37\n", "others have room")
         expect(fill(14) == 1, "the last key")
         # There is no room for another idempotency key, so this increment is refused. Do not check
-        # the exit code, because it can vary. The outcome is normally "not applied". But it is
-        # "unknown" if a follower has forwarded the increment, because a forwarded request can reach
-        # the leader twice.
+        # the exit code, because it can vary. The outcome is normally "not applied", but it is
+        # "unknown" if a follower has forwarded the increment. The network can duplicate a forwarded
+        # request, so the leader might have refused one copy and applied the other.
         lost = ("inc", "hits", "--once", "lost")
         said = cluster.ctl("--timeout-ms", "2000", *lost, code=None).stderr
         expect("keys_full" in said, said)
@@ -386,9 +389,9 @@ def test_useless_counters_are_found_and_removed():
     with Cluster(BIN, flags=flags, redis=True) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits", "7")
-        # A hostile client creates counters until no more are allowed. Some of them are edge cases
-        # for the removal that follows: they have the lowest or highest 64-bit value, or control
-        # characters in their names.
+        # A hostile client creates counters until no more are allowed. The test will then list and
+        # remove them. To make this harder, some counters have the lowest or highest 64-bit value,
+        # or control characters in their names.
         lowest, highest = -2**63, 2**63 - 1
         with connect(cluster.redis_ports[leader]) as stranger:
             file = stranger.makefile("rb")
@@ -490,9 +493,9 @@ def test_a_forged_entry_is_reported_and_repaired():
         # commit_index, round and sent_at_ns.
         append = (integer(1, term + 1) + integer(2, index) + integer(3, term) +
                   integer(4, index + 1) + integer(5, 1) + integer(6, 2000))
-        # `hello` is a captured handshake, whose field wanted_node_id names another node. Append
-        # this field again, now with the id of the node under attack. If a protobuf field occurs
-        # twice, the last value wins.
+        # The attacker reuses `hello`, a handshake that the leader sent to the third node. To
+        # address it to the victim instead, append the field wanted_node_id again, with the victim's
+        # id. If a protobuf field occurs twice, the last value wins.
         wanted_node_id = 8
         payload = text(1, hello + integer(wanted_node_id, victim))
         head = b"TLNT" + struct.pack("<HHII", 1, 0, len(payload), 0)
@@ -507,8 +510,9 @@ def test_a_forged_entry_is_reported_and_repaired():
                 time.sleep(0.1)
         cluster.heal()
 
-        # The victim has executed the forged entry, so it now ignores the real leader. `tallyctl
-        # status` must report this, and say how to repair the node.
+        # The victim has committed the forged entry. The real leader's log contradicts this entry,
+        # so the victim now ignores the leader. `tallyctl status` must report this, and say how to
+        # repair the node.
         said = ""
         until = time.monotonic() + 20
         while f"node {victim}: ignores node" not in said:

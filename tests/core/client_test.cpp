@@ -141,10 +141,10 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
   expect_open();
 }
 
-// If the cluster has no room for another idempotency key, the client must give up at once, because
-// a retry would be refused too. Here, a follower passes the leader's refusal on. It reports the
-// outcome as "unknown", because the leader might have executed a duplicate of the request. The
-// client must give up all the same.
+// The cluster stores only a limited number of idempotency keys. If it refuses a request because of
+// this limit, a retry would be refused too, so the client must give up at once. This holds even if
+// the refusal has the outcome "unknown". A follower reports this outcome for a request that it has
+// forwarded: the leader might have got two copies, and refused only one of them.
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
@@ -357,8 +357,8 @@ TEST_F(ClientTest, ANodeThatWasNotReachedHasAppliedNothing) {
   for (const bool reached : {false, true}) {
     client_.emplace(config_);
     const Client::Send send = sent_command();
-    // Tell the client that a node is unreachable, but not the node to which it sent the request.
-    // The client must do nothing.
+    // The request went to the node `send.to`. Report a different node as unreachable. The client
+    // must do nothing.
     client_->on_unreached(now_, NodeId(send.to.value() % 3 + 1));
     EXPECT_TRUE(silent());
     if (reached) {
@@ -471,8 +471,9 @@ TEST_F(ClientTest, AnExpiredSessionIsReplacedWhenNothingMayHaveBeenApplied) {
   expect_done(1, Outcome::kOk);
 }
 
-// The caller chooses a sequence number that was already used for another command. The client must
-// report this error, and must not retry with a number of its own.
+// Normally, the Client class numbers the commands itself. Here, the application supplies a sequence
+// number that was already used for another command. Client must report this error, and must not
+// retry with a different number.
 TEST_F(ClientTest, ASequenceNumberOfTheCallerThatWasUsedBeforeIsRejected) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Numbered{SessionId(7), 1, 1}});
@@ -506,8 +507,8 @@ TEST_F(ClientTest, AnIdleSessionIsLeftBeforeItCanHaveExpired) {
   answer(sent_command(1), Outcome::kOk, Reason::kNone, 1);
   expect_done(1, Outcome::kOk);
   pass(milliseconds(499));
-  // The session has been idle for 499 ms, just below the limit of 500 ms. So the client must still
-  // use it.
+  // The client abandons a session that has been idle for 500 ms. Only 499 ms have passed, so the
+  // next command must still use the same session.
   answer(sent_command(2), Outcome::kOk, Reason::kNone, 2);
   expect_done(2, Outcome::kOk);
   EXPECT_EQ(client_->session(), SessionId(2));

@@ -157,8 +157,8 @@ Message any_message() {
   }
 }
 
-// These functions compare messages field by field. It would not be enough to compare the encoded
-// bytes: if the codec forgets a field, the bytes are equal although the messages differ.
+// These functions compare two messages field by field. Comparing their encodings would hide bugs:
+// if the encoder forgets a field, two messages that differ only in that field get the same bytes.
 bool same(const VoteRequest& a, const VoteRequest& b) {
   return a.term == b.term && a.pre_vote == b.pre_vote && a.last_log_index == b.last_log_index &&
          a.last_log_term == b.last_log_term && a.transfer == b.transfer;

@@ -66,8 +66,8 @@ inline Bytes increment_data(const SessionIncrement& increment) {
 }
 
 // Returns the data of a log entry for an increment with the idempotency key `key`. The nodes
-// execute only the first increment with this key. No session is needed, so the session fields of
-// `increment` are ignored.
+// execute only the first increment with this key. The key alone identifies the request, so
+// `increment.session` and the sequence numbers in `increment` are ignored.
 inline Bytes once_data(Bits128 key, const SessionIncrement& increment,
                        uint64_t lifetime_ns = 1'000'000'000, uint64_t key_count_max = 10,
                        Origin origin = {}, uint64_t origin_key_count_max = 0) {

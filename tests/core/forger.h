@@ -17,11 +17,11 @@ class Forger {
   explicit Forger(std::string_view bytes) : bytes_(bytes) {}
 
   bool is_done() const { return bytes_.empty(); }
-  // Chooses a number from 0 to `count` - 1. The choice is made by the next unused byte of the
-  // string that was passed to the constructor.
+  // Returns a random number from 0 to `count` - 1. The randomness comes from the constructor's
+  // `bytes`: each call consumes one byte.
   uint64_t choose(uint64_t count);
-  // Creates a Raft message of any type for the node `receiver`. To make the message look plausible,
-  // the function uses that node's state and `now`, the current time on that node's clock.
+  // Creates a random Raft message, of a random type, for the node `receiver`. To make the message
+  // look plausible, the function uses that node's state and `now`, the current time on its clock.
   Message message(const Raft& receiver, Time now);
 
  private:

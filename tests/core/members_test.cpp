@@ -40,18 +40,18 @@ TEST(Members, AQuorumIsMoreThanHalfOfTheVoters) {
   EXPECT_FALSE(four.has_quorum(ids_of({1, 2}))) << "half is not enough";
 }
 
-// Nodes recognise each other by the ids of their data directories. A node that has lost its data
-// gets a new id, and must not be mistaken for the old node.
+// Each data directory has a random id, by which nodes recognise each other. A node that has lost
+// its data gets a new id, and must not be mistaken for the old node.
 //
-// In the calls below, the arguments (7, 8) mean that this node remembers the id 7 for a peer, but
-// the peer now presents the id 8.
+// The first argument of accepts_directory() is the id that this node remembers for a peer. The
+// second is the id that the peer presents now.
 TEST(Members, ANodeThatLostItsDataIsNotTheSameNode) {
   EXPECT_TRUE(accepts_directory(7, 7, /*was_added=*/false, /*waits=*/false));
   EXPECT_FALSE(accepts_directory(7, 8, /*was_added=*/true, /*waits=*/false));
   EXPECT_TRUE(accepts_directory(7, 8, /*was_added=*/true, /*waits=*/true))
       << "a node that waits to be added must accept the node that has replaced a lost one";
   // A first argument of 0 means that this node has never met the peer, and so does not know which
-  // directory id to expect.
+  // id the peer's data directory should have.
   EXPECT_TRUE(accepts_directory(0, 8, /*was_added=*/false, /*waits=*/false));
   EXPECT_FALSE(accepts_directory(0, 8, /*was_added=*/true, /*waits=*/false))
       << "it may take the place of a member that has voted";
@@ -75,16 +75,16 @@ TEST(MemberLists, AReportOnlyAddsNodes) {
   EXPECT_FALSE(lists.contains(NodeId(3), 34));
   EXPECT_FALSE(lists.contains(NodeId(1), 0)) << "no real directory has the id 0";
   EXPECT_FALSE(lists.is_listed(NodeId(2), 99, /*was_added=*/true)) << "it must not take part";
-  // Node 3 reports a list of members. The list is ignored, because this node's log does not name
-  // node 3 as a member. Then node 2 reports an empty list, which replaces the list that it reported
-  // earlier.
+  // A report counts only if this node's log names the sender as a member. The log does not name
+  // node 3, so node 3's report is ignored. Then node 2 sends an empty report, which replaces its
+  // report from above.
   lists.add_report(NodeId(3), {LogIndex(9), {{.id = NodeId(4), .directory_id = 44}}});
   EXPECT_TRUE(lists.find(NodeId(4)).empty());
   lists.add_report(NodeId(2), {LogIndex(900), {}});
   EXPECT_FALSE(lists.contains(NodeId(3), 99));
-  // Node 3 now appears only in the list of members that node 1 has reported, which is from log
-  // index 9. A reported list counts only while it is newer than this node's own. So when the own
-  // list also reaches index 9, node 3 is forgotten.
+  // Now only node 1's report names node 3, and that report describes the members at log index 9.
+  // When this node's own list of members reaches index 9 too, the report is no longer news. So this
+  // node ignores the report, and forgets node 3.
   lists.set_own({LogIndex(9), {{.id = NodeId(1)}}});
   EXPECT_TRUE(lists.find(NodeId(3)).empty());
 }
@@ -185,9 +185,9 @@ TEST_F(RaftMembers, ANodeVotesOnlyAfterItHasCaughtUp) {
   EXPECT_EQ(members(3), Members(members_of({1, 2, 3, 4})));
 }
 
-// A learner that has never answered must not become a voter, even if it lacks only a few entries.
-// The simulator found this bug with the seed 271017919: such a learner became the only voter, and
-// the group could never elect a leader again.
+// A learner (a member without a vote) must not become a voter if it has never answered, even if it
+// lacks only a few entries. The simulator found this bug with the seed 271017919: a change of
+// members replaced all voters with such a learner, and the group could never elect a leader again.
 TEST_F(RaftMembers, ALearnerThatHasNeverAnsweredGetsNoVoteEvenIfTheLogIsShort) {
   group.isolate(4);
   ASSERT_EQ(group.change_members(1, members_of({1, 2, 3, -4})), "");
@@ -325,9 +325,9 @@ TEST_F(RaftMembers, ARemovedLeaderHandsOverToANodeThatCanWin) {
 }
 
 // Before a follower answers a read, it asks the leader how much of the log it must apply. The
-// leader may reply only after a quorum has confirmed its leadership (§6.4 of the Raft thesis). The
-// question itself counts as a confirmation if it carries the leader's term. So the leader may reply
-// at once, but only if these two nodes form a quorum.
+// leader may reply only after a quorum has confirmed its leadership (§6.4 of the Raft thesis). A
+// follower that asks with the leader's term thereby confirms the leader. So the leader may reply at
+// once, but only if the leader and this follower together form a quorum.
 TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   const uint64_t term = group.term(1);
   const auto index_for = [&](NodeNumber from, uint64_t its_term) {
@@ -344,18 +344,17 @@ TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   EXPECT_EQ(index_for(2, term), 0u) << "from now on, three of four nodes are needed, too";
   group.run(500ms);
   EXPECT_EQ(index_for(2, term), 0u);
-  // n1 begins to change the voters to n2 and n3. It still leads, but a quorum now needs both new
-  // voters, so n1 and n2 are not enough.
+  // n1 begins to change the voters to n2 and n3. It still leads, but a quorum now needs both n2 and
+  // n3. So n2 alone cannot confirm that n1 leads, and n1 must not answer n2 at once.
   ASSERT_EQ(group.change_members(1, members_of({2, 3})), "");
   EXPECT_EQ(index_for(2, term), 0u);
 }
 
-// A node that is being removed from the voters may still be needed as the leader (§4.2.2 of the
-// Raft thesis).
+// A node that is losing its vote may still be needed as the leader (§4.2.2 of the Raft thesis).
 //
-// In a group of two, node 1 turns itself into a learner. It restarts before node 2 has the last
-// entry of this change. Node 2 cannot be elected, because its log is shorter. So node 1 must lead
-// once more and finish the change.
+// In a group of two, node 1 gives up its vote. This change takes two log entries, and node 1
+// restarts before node 2 has the second one. Node 2 cannot be elected, because its log is shorter.
+// So node 1 must lead once more and finish the change.
 TEST_F(RaftMembers, ARemovedVoterCanLeadUntilTheChangeIsCommitted) {
   change({1, 2});
   ASSERT_EQ(group.change_members(1, members_of({-1, 2})), "");
@@ -422,9 +421,9 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
       media.hard_state.term, {last.index, last.term, last.log_time}, members(3), {.id = NodeId(3)});
   media.hard_state = formed.hard_state;
   media.entries.insert(media.entries.end(), formed.entries.begin(), formed.entries.end());
-  // Node 3 has formed a new group without nodes 1 and 2. The new group lacks an entry that the old
-  // group committed, and the old group's RaftCluster would report that as a violation. So run the
-  // new group in a RaftCluster of its own, in which nodes 1 and 2 stay down.
+  // Node 3 was cut off while the old group committed the entry "lost", so its new group lacks that
+  // entry. The test harness `group` would report this as a violation of Raft's rules. So run the
+  // new group in a fresh harness, in which nodes 1 and 2 stay down.
   RaftCluster next({.node_count = 5, .voter_count = 3});
   next.crash(1);
   next.crash(2);
@@ -435,8 +434,8 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   EXPECT_EQ(next.data_at(3, last.index.value()), "kept");
   EXPECT_NE(next.data_at(3, last.index.value() + 1), "lost");
 
-  // Add nodes 4 and 5. They must accept the whole log, including the entries that form_new_group()
-  // created to make node 3 the only member.
+  // Add nodes 4 and 5. A follower refuses log entries that change the members in an illegal way. So
+  // this also checks that the entries with which node 3 removed nodes 1 and 2 are legal.
   ASSERT_EQ(next.change_members(3, members_of({3, -4, -5})), "");
   next.run(500ms);
   ASSERT_EQ(next.change_members(3, members_of({3, 4, 5})), "");
@@ -444,9 +443,9 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   EXPECT_EQ(next.raft(5).members(), Members(members_of({3, 4, 5})));
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
-  // Node 3 has formed a new group because node 1 seemed lost. Now node 1 sends a message after all,
-  // with a term that has risen by 100, as if it had held further elections. Node 3 must still
-  // refuse the message, because the new group started with a far higher term.
+  // Node 1 seemed lost, but now sends a message after all. Its term has risen by 100, as if it had
+  // held further elections. Node 3 must still refuse the message as outdated, because node 3
+  // skipped far more than 100 terms when it formed its new group.
   AppendRequest late;
   late.term = Term(group.term(1) + 100);
   next.inject({endpoint_of(NodeId(1)), endpoint_of(NodeId(3)), late});

@@ -156,8 +156,8 @@ class NodeTest : public ::testing::Test {
     node_->receive(
         {kClient, endpoint_of(NodeId(1)), ClientRequest{id, true, false, std::move(operation)}});
   }
-  // Gives the node an increment without waking it. The node processes the increment at the next
-  // wake(). `id` is both the request's id and its sequence number.
+  // Queues an increment, which the node does not process until the test next calls wake(). `id` is
+  // used as the request's id, and also as its sequence number in the client's session.
   void queue_increment(uint64_t id, int64_t delta) { request_later(id, execute(delta, id)); }
   void get(uint64_t id, bool forward = true) {
     request(id, QueryRequest{get_query("hits")}, forward);
@@ -170,9 +170,9 @@ class NodeTest : public ::testing::Test {
   void sync_all() {
     while (storage_.in_flight_) sync();
   }
-  // Completes all writes and lets the node apply the committed entries. The extra wake() is needed
-  // because a follower acknowledges entries in one call of wake(), and applies them only in the
-  // next.
+  // Completes all writes and lets the node apply the committed entries. Each call of wake() lets
+  // the node do one round of work. A follower acknowledges entries in one round and applies them
+  // only in the next, so one more round is needed after the writes.
   void apply_all() {
     sync_all();
     node_->wake();
@@ -190,8 +190,8 @@ class NodeTest : public ::testing::Test {
     receive(leader, heartbeat);
     sync_all();
     node_->wake();
-    // A follower always asks a new leader how much of the log it must apply to be up to date.
-    // Refuse this request, so that it is not still pending when the test begins.
+    // A follower always sends a new leader a ReadIndexRequest, to learn how far the log is
+    // committed. Refuse this request, so that it is not still pending when the test begins.
     const auto* question = last_to<ClientRequest>(leader);
     if (question != nullptr && std::holds_alternative<ReadIndexRequest>(question->operation)) {
       receive(leader, ClientResponse{.request_id = question->request_id,
@@ -490,9 +490,10 @@ TEST_F(NodeTest, WhenNoQuorumHasRoomWritesAreRefusedAndReadsAreNot) {
   EXPECT_EQ(storage_.writes_.size(), 1u);
 }
 
-// Idempotency keys can expire only while the log grows, because their age is measured with the
-// timestamps of log entries. A leader whose table of keys is full refuses all requests with new
-// keys. It must still add log entries, or the table would stay full for ever.
+// Nodes keep a table of idempotency keys, by which they recognise repeated requests. When the table
+// is full, the leader refuses requests with new keys. But old keys expire only when a log entry
+// with a later timestamp is applied. So the leader must still add log entries, or the table would
+// stay full for ever.
 TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   config_.key_count_max = 1;
   start();
@@ -511,9 +512,9 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   add_once(3);
   expect_answer(3, Outcome::kOk, Reason::kNone);
 
-  // Like the leader above, a follower refuses a new idempotency key when its table of keys is full.
-  // Old keys expire by the timestamps of new log entries, so an idle cluster would stay full. The
-  // follower therefore sends a dummy CloseSessionRequest, which makes the leader add an entry.
+  // The node now becomes a follower, and its table of keys is still full. Only a new log entry can
+  // make old keys expire, and a follower cannot add one. So when the follower refuses a new key, it
+  // sends the leader a dummy CloseSessionRequest, which makes the leader add an entry.
   follow(2, 2);
   request(4, ExecuteOnceRequest{
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
@@ -641,9 +642,10 @@ TEST_F(NodeTest, ADamagedNodeThatIsAloneIsNotToldToWaitForOthers) {
   }
 }
 
-// A node that has been idle for a while appends one empty write to its log. This helps it to detect
-// disk damage after a restart. If the last write is unreadable, a crash may simply have interrupted
-// it. But if another write follows, the unreadable one was once complete, and so must be damaged.
+// A node that has been idle for a while makes one more write to its log, without any entries. This
+// helps it to detect disk damage after a restart. An unreadable write at the very end of the log
+// looks harmless, because a crash may have interrupted it. The extra write proves that the write
+// before it was completed. So if that earlier write is unreadable, the disk has damaged it.
 TEST_F(NodeTest, AnIdleLogIsSealed) {
   lead_with_session();
   increment(1);
@@ -660,11 +662,11 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
   EXPECT_FALSE(storage_.writes_.back().hard_state);
 }
 
-// A node with a damaged log is repaired by getting back all entries that were committed when the
-// repair began. Until then, it must not vote, and the leader does not count its acknowledgements.
+// A node with a damaged log must get back all entries that were committed when its repair began.
+// Until it has them all, it must not vote, and the leader does not count its acknowledgements.
 //
-// The leader sends the node the log index that it must reach, together with an id that identifies
-// the repair. The node must ignore the index if this id is not that of its current repair.
+// The node gives each repair an id. The leader repeats this id when it tells the node which log
+// index to reach. The node must ignore an index that comes with the id of another repair.
 TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};
@@ -818,9 +820,9 @@ TEST_F(NodeTest, AReadIndexCoversAllThatWasAnsweredBefore) {
 }
 
 // Before a follower serves a read, it asks the leader how much of the log it must apply first. The
-// leader normally checks with a quorum that it still leads before it answers. But the question
-// itself shows that the follower accepts this leader. In a group of three, these two nodes are a
-// quorum, so the leader can answer at once.
+// leader normally checks with a quorum that it still leads before it answers. But by asking, the
+// follower already shows that it accepts this leader. In a group of three, the leader and one
+// follower are a quorum, so the leader can answer at once.
 TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   lead_with_session();
   receive(2, ClientRequest{5, true, /*forwarded=*/true, ReadIndexRequest{Term(1)}});
@@ -828,8 +830,9 @@ TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 5u);
   EXPECT_EQ(last_to<ClientResponse>(2)->index, LogIndex(2));
   EXPECT_EQ(last_to<ClientResponse>(2)->term, Term(1));
-  // The follower's next request carries an old term, so it does not prove that the follower still
-  // accepts this leader. Before the leader answers, a quorum must confirm that it still leads.
+  // The follower asks again, but with term 0 instead of the leader's term 1. This does not show
+  // that it accepts the current leader. So the leader must hold back its reply until a quorum has
+  // confirmed that it still leads.
   network_.sent_.clear();
   receive(2, ClientRequest{6, true, /*forwarded=*/true, ReadIndexRequest{Term(0)}});
   EXPECT_EQ(last_to<ClientResponse>(2), nullptr);
@@ -1021,9 +1024,10 @@ TEST_F(NodeTest, AFollowerPassesARequestOnAndTheAnswerBack) {
   EXPECT_EQ(node_->waiting_count(), 0u);
 }
 
-// To serve a read, a follower asks the leader for a read index, and then answers from its own
-// state. If it already has the entries up to that index, it must answer at once. Waiting for the
-// leader's next append request could delay the client until the next heartbeat.
+// To serve a read, a follower asks the leader how far the log is committed, and then answers from
+// its own state. A follower that already has these entries must answer as soon as the leader
+// replies. It must not wait for the next heartbeat to bring the same commit index, because that
+// would delay the client.
 TEST_F(NodeTest, AFollowerAnswersReadsWithoutWaitingForAHeartbeat) {
   start();
   follow(2);
@@ -1081,8 +1085,8 @@ TEST_F(NodeTest, ReadsOfAFollowerShareAQuestionButNotAnOldAnswer) {
   EXPECT_NE(answer(1), nullptr);
   EXPECT_NE(answer(2), nullptr);
   EXPECT_EQ(answer(3), nullptr) << "the answer is older than this read";
-  // The node asks the leader for one read index for get(3), and for a second one for get(4). The
-  // second index arrives first. It is recent enough for both reads, so the node must answer both.
+  // Reads 3 and 4 each make the node ask the leader for a read index. The leader answers the later
+  // question first. That answer is recent enough for both reads, so the node must serve both.
   get(4);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 1));
   EXPECT_NE(answer(3), nullptr);
@@ -1091,8 +1095,9 @@ TEST_F(NodeTest, ReadsOfAFollowerShareAQuestionButNotAnOldAnswer) {
   EXPECT_TRUE(noted(NoteKind::forward_answer_late));
 }
 
-// A read can carry a token, which names a log entry. Any state that includes this entry is recent
-// enough for the client. So a node that has applied the entry can answer without asking the leader.
+// A read can carry a token: the term and index of a log entry, such as the client's last write. The
+// client then accepts an answer from any node that has applied this entry. So such a node can
+// answer without asking the leader.
 TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   start();
   follow(2);
@@ -1105,7 +1110,7 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   expect_answer(1, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(1)->age, kAgeUnknown);
   EXPECT_EQ(last_to<ClientRequest>(2), nullptr);
-  // This read demands a state that includes entry 2, which this node does not have yet. So the node
+  // The token of this read names entry 2 of term 1, which this node does not have yet. So the node
   // must ask the leader how far the log is committed.
   read(2, 1, 2);
   ASSERT_NE(last_to<ClientRequest>(2), nullptr);
@@ -1114,9 +1119,9 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   append_and_commit(2, 2);
   expect_answer(2, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(2)->age, Duration(0));
-  // These two reads ask for a state that includes an entry which is not in this group's log. The
-  // first names entry 1 with the wrong term 9. The second names entry 7, which does not exist. A
-  // client could have got such values from another group.
+  // The tokens (term and index) of these two reads name entries that are not in this group's log.
+  // The first names entry 1 with the wrong term 9. The second names entry 7, which does not exist.
+  // A client could have got such tokens from another group.
   read(3, 9, 1);
   read(4, 1, 7);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 2));
@@ -1147,8 +1152,8 @@ TEST_F(NodeTest, WithoutALeaderOnlyAStaleReadIsAnswered) {
   EXPECT_EQ(answer(3)->age, clock_.now_ - read_at);
   request(4, QueryRequest{.query = get_query("hits"), .stale = true});
   expect_answer(4, Outcome::kOk, Reason::kNone);
-  // This client accepts a stale value, but only from a node that has applied the log up to entry 2.
-  // This node does not have entry 2, so it must refuse the read.
+  // This client accepts a stale value (the last argument), but only from a node that has applied
+  // entry 2 of term 1. This node lacks that entry and has no leader to ask, so it must refuse.
   request(5, QueryRequest{get_query("hits"), {Term(1), LogIndex(2)}, true});
   expect_answer(5, Outcome::kNotApplied, Reason::kNotLeader);
 }
@@ -1182,12 +1187,12 @@ TEST_F(NodeTest, AForwardedWriteIsNeverSaidToBeNotApplied) {
 }
 
 // A follower forwards an increment, and the leader rejects it, for example because the session has
-// expired. The follower must report "unknown" to the client, because an earlier attempt through
-// another node may have succeeded.
+// expired. The client may have sent the same increment through another node before, and that
+// attempt may have succeeded. So the follower must report the outcome as unknown.
 //
-// The exception is kRefused: the counter would go out of bounds. The session remembers this result
-// and gives it to every attempt. So no attempt has succeeded, and the follower can report
-// "rejected".
+// There is one exception: the counter would go out of bounds (Reason::kRefused). The session stores
+// this answer, so every attempt has failed in the same way. The follower can then pass the leader's
+// rejection on to the client.
 TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
   start();
   follow(3);
@@ -1371,8 +1376,9 @@ TEST_F(NodeTest, TakesASnapshotAfterSoManyBytesAndCompactsItsLog) {
   EXPECT_EQ(node_->state().state_hash(), hash);
 }
 
-// Building a piece of a snapshot takes time, during which the node cannot apply log entries. So the
-// node must divide this work into short steps, and apply entries in between.
+// Building a whole piece of a snapshot in one go would keep the node from applying log entries for
+// too long. So the node must build each piece in short steps. Between two steps, it applies new
+// entries, but does not sleep.
 TEST_F(NodeTest, APieceIsFilledOverSeveralStepsThatComeAtOnce) {
   lead_with_session();
   for (char name = 'a'; name < 'a' + 20; ++name) {
@@ -1707,9 +1713,9 @@ TEST_F(NodeTest, ALeaderAppliesAtOnceForSomebodyWaits) {
   expect_answer(1, Outcome::kOk, Reason::kNone);
 }
 
-// A follower normally waits a little before it applies committed entries. Here, a client wants to
-// read the follower's state directly, as the Redis server does, and announces this with a
-// ReadIndexRequest. The follower must then apply the entries that this read needs at once.
+// A follower normally waits a little before it applies committed entries. Here, a client sends a
+// ReadIndexRequest, which means that the client is about to read the follower's state. The follower
+// must then not wait before it applies the entries that this read needs.
 TEST_F(NodeTest, AFollowerWhoseStateIsReadAppliesAtOnce) {
   start();
   follow(2);
@@ -1776,8 +1782,8 @@ TEST_F(NodeTest, ALatePieceOfAnOlderSnapshotIsNothingOnceANewerOneIsInstalled) {
   node_->wake();
   ASSERT_TRUE(storage_.finishing_);
   storage_.complete_snapshot();
-  // The node now wakes up with two things to handle at once: the newer snapshot is ready to be
-  // installed, and a piece of the older one has arrived.
+  // The node has just stored the complete snapshot `sent`, but has not installed it yet. At this
+  // very moment, a piece of the snapshot `older` arrives.
   receive(2, older);
   EXPECT_TRUE(noted(NoteKind::snapshot_installed));
   EXPECT_FALSE(storage_.snapshot_call_);

@@ -93,8 +93,9 @@ TEST_F(RaftForgery, NoFloodOfMessagesUsesUpTheTerms) {
 }
 
 TEST_F(RaftForgery, ANodeThatWasAwayForYearsCatchesUp) {
-  // Restart nodes 1 and 2 with a huge term, as if they had run for years without node 3. Their logs
-  // are made up and contradict node 3's log, so switch off the checks of the Raft invariants.
+  // Restart nodes 1 and 2 with a huge term, as if they had held elections for years while node 3
+  // was away. The test also replaces their logs with ones that contradict node 3's log, so switch
+  // off the checks of the Raft invariants.
   three.expect_forgery();
   for (const NodeNumber node : {1u, 2u}) three.boot(node, {Term(5'000'000'000), kNoNode}, {1, 1});
   three.run(10s);
@@ -165,9 +166,9 @@ TEST_F(RaftForgery, CommittedEntriesStay) {
   EXPECT_EQ(three.raft(3).distrusted(), kNoNode);
 }
 
-// An attacker has rewritten n2's log, replacing a committed entry and adding newer ones. The longer
-// log lets n2 win an election. But the other nodes refuse to overwrite their committed entry, so
-// the group must elect another leader.
+// An attacker has rewritten n2's log: a committed entry is replaced, and the log ends with a higher
+// term. This term lets n2 win an election. But the other nodes refuse to overwrite their committed
+// entry, so n2 can commit nothing. The group must therefore elect another leader.
 TEST_F(RaftForgery, ALeaderWithForgedEntriesDoesNotStay) {
   three.expect_forgery();
   const uint64_t term = three.term(1);
@@ -226,8 +227,9 @@ TEST_F(RaftForgery, ALeaderNoticesThatAFollowerHasLostEntries) {
   EXPECT_EQ(three.commit(1), three.log_terms(1).size()) << "n1 and n2 are a quorum";
 }
 
-// n2 acknowledges an entry, and then loses it in a crash. The acknowledgement reaches the leader
-// only after the leader has learned of the loss. The leader must ignore it.
+// n2 acknowledges an entry, but the acknowledgement is delayed. Then disk damage destroys the entry
+// on n2. The leader notices the loss, because n2 refuses its next append request. When the old
+// acknowledgement finally arrives, the leader must ignore it.
 TEST_F(RaftForgery, AnAcknowledgementFromBeforeTheLossDoesNotCount) {
   three.isolate(3);
   three.propose(1, "b");

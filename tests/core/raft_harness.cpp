@@ -147,7 +147,8 @@ void RaftCluster::sync(NodeNumber number, size_t count) {
 }
 
 // Makes the node's oldest `count` writes durable, and sends the messages that were waiting for
-// them. Returns the number of the last of these writes, which the caller must report to the node.
+// them. Each write has a serial number. Returns the serial number of the last finished write, which
+// the caller must report to the node.
 uint64_t RaftCluster::finish_writes(Node& node, size_t count) {
   uint64_t synced = 0;
   for (; count > 0 && !node.writes.empty(); --count) {
@@ -232,7 +233,7 @@ void RaftCluster::run(Duration duration) {
 // ---- Messages between the nodes
 
 void RaftCluster::deliver_all() {
-  // No test needs this many messages. If there are more, two nodes are answering each other
+  // No test needs more than 20,000 messages. If there are more, two nodes are answering each other
   // endlessly.
   for (size_t count = 0; !flights_.empty(); ++count) {
     if (count > 20000) return invariants_.fail("messages without end");
@@ -340,8 +341,8 @@ void RaftCluster::step(NodeNumber number, std::vector<Input> inputs) {
     const Output before = output_;
     const uint64_t synced = finish_writes(node, SIZE_MAX);
     step_once(node, {Synced{synced}});
-    // Reporting the sync took an extra step, which has overwritten output_. Restore the list of
-    // inputs that Raft refused in the original step, because the caller still needs it.
+    // The second call of step_once() has overwritten output_. But the caller still needs to know
+    // which of its `inputs` Raft refused in the first call, so restore that list.
     output_.refused = before.refused;
   }
 }
@@ -418,8 +419,8 @@ void RaftCluster::take_persist(Node& node) {
   node.writes.push_back(std::move(write));
 }
 
-// Describes the sent messages in the text that take_narration() returns, one line for each message.
-// A message that goes to several nodes gets only one line.
+// Adds one line for each sent message to the text that take_narration() returns. A message that
+// goes to several nodes gets only one line.
 void RaftCluster::narrate_sends(const Node& node, const std::vector<Envelope>& envelopes,
                                 const std::string& verb) {
   for (size_t i = 0; i < envelopes.size();) {

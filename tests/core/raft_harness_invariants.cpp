@@ -147,8 +147,9 @@ void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
     return fail(fmt::format("{}: committed up to {}, but not what others did", who, commit));
   }
   if (commit <= committed_.size()) return;
-  // Only a leader may be the first to commit an entry. But a single input can make a leader both
-  // commit and step down. So also accept a node that was the leader just before this input.
+  // No node has committed this far before, so this node must be the leader. But a leader can commit
+  // and then step down while it handles one message. So also accept a node that was still the
+  // leader at the previous check.
   if (!raft.is_leader() && !seen.leader) fail(who + ": a follower commits what no leader has");
   if (log[commit - 1].term != (raft.is_leader() ? raft.term() : seen.hard_state.term)) {
     fail(fmt::format("{}: commits {} of an older term by counting", who, commit));
@@ -192,8 +193,8 @@ void RaftInvariants::check_vote_given(NodeId voter, Term term, NodeId candidate)
   }
 }
 
-// Checks that everything that a message reports is already durable on the sender's disk. The
-// message then stays true even if the sender crashes (§3.8 of the Raft thesis).
+// Checks that a node announces a term, a vote or a stored entry only after it is durable on the
+// node's disk. The message then stays true even if the node crashes (§3.8 of the Raft thesis).
 void RaftInvariants::on_send(const Envelope& envelope, const Media& media) {
   if (expects_forgery_) return;
   const NodeId from = node_of(envelope.from);
@@ -240,9 +241,9 @@ void RaftInvariants::check_append_reply(NodeId from, NodeId to, const AppendRepl
     if (reply.success) fail(name(from) + " acknowledges to a node that does not lead");
     return;
   }
-  // A follower's reply must copy the heartbeat round (`round`) and the sending time (`sent_at`)
-  // from one of the leader's requests. So neither may exceed the highest value that the follower
-  // has received in this term.
+  // Each request of the leader carries a heartbeat number (`round`) and a sending time (`sent_at`).
+  // The follower only copies these values into its reply. So a reply cannot contain a higher value
+  // than the follower has received in this term.
   const auto found = echoes_.find({from, reply.term});
   const Echo echo = found == echoes_.end() ? Echo{} : found->second;
   if (reply.round > echo.round_max || reply.sent_at > echo.sent_at_max) {

@@ -59,9 +59,9 @@ class RaftInvariants {
     bool leader = false;
     std::vector<Entry> log;
   };
-  // A log entry that some node has stored, together with the term of the entry before it. By Raft's
-  // Log Matching property, every log that has an entry with the same index and term must agree with
-  // both.
+  // A log entry that some node has stored, together with the term of the entry before it. If
+  // another log has an entry with the same index and term, then its content and its previous term
+  // must be the same, too (Raft's Log Matching property).
   struct Known {
     Entry entry;
     Term previous_term;
@@ -95,8 +95,9 @@ class RaftInvariants {
   // For each pending read: the highest index that was committed on any node when the read was
   // requested.
   std::map<uint64_t, LogIndex> reads_;
-  // For each node and term: the highest values of `round` and `sent_at` that the node has received.
-  // Its replies must never contain higher values.
+  // For each node and term: the highest heartbeat number and sending time that the node has
+  // received from the leader. The node copies these values into its replies, so a reply must never
+  // contain higher ones.
   std::map<std::pair<NodeId, Term>, Echo> echoes_;
 };
 

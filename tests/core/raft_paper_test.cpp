@@ -523,9 +523,9 @@ TEST_F(RaftPaper, TheServerWithTheHighestPriorityTakesOverOnceItHasCaughtUp) {
   EXPECT_EQ(three.violation(), "");
 }
 
-// n1 is the only node that can reach the others, so only n1 can lead. But n5 has a higher priority,
-// so n1 keeps trying to hand over to n5, and fails. Clients have to wait during each attempt, so n1
-// must not try too often.
+// All links are cut except those of n1, so only n1 can win an election. But n5 has a higher
+// priority, so n1 keeps handing over to n5, which never gets enough votes. Clients have to wait
+// during each attempt, so n1 must not try too often.
 TEST_F(RaftPaper, APriorityThatCannotBeMetDisturbsLittle) {
   five.elect(1);
   for (NodeNumber a : {2u, 3u, 4u, 5u}) {
@@ -679,10 +679,11 @@ TEST_F(RaftPaper, AFollowerThatIsSilentOrDamagedTakesNothingEither) {
 }
 
 // A follower that has lost log entries normally needs only the committed ones back from the leader.
-// But if it has also forgotten its vote, it needs the leader's whole log.
+// But if it has also forgotten its term and its vote, it needs the leader's whole log.
 //
-// The reason is that it may have been a candidate, and delayed votes could still elect it. Those
-// votes were given for its old log, so its new log must be at least as up to date.
+// The follower may have been a candidate before the loss, and may now run in the same term again.
+// Delayed votes from the first attempt would then count. But the voters judged its old log, so its
+// new log must be at least as up to date. Only the leader's whole log guarantees this.
 TEST_F(RaftPaper, AFollowerThatHasForgottenItsVotesMustRestoreTheWholeLog) {
   for (const bool votes_lost : {false, true}) {
     RaftCluster cluster;
@@ -905,7 +906,8 @@ TEST_F(RaftPaper, ALeaderWithASlowDiskStepsDown) {
   EXPECT_EQ(three.role(1), Role::kFollower);
 }
 
-// ---- Not in Ongaro's thesis on Raft: what the nodes do when the leader's process has ended
+// ---- Not in Ongaro's thesis: followers that are told of the leader's crash elect a new leader
+// without waiting for an election timeout
 
 TEST_F(RaftPaper, FollowersReplaceALeaderThatIsGoneWithoutATimeout) {
   five.elect(1);
@@ -941,8 +943,8 @@ TEST_F(RaftPaper, AFalseReportThatTheLeaderIsGoneChangesNothing) {
   // the other nodes for pre-votes, but they still hear from the leader, so they refuse.
   five.step(2, {PeerGone{NodeId(1)}});
   five.run(1s);
-  // Node 5 is also told, wrongly, that the leader's process has ended. But a message from the
-  // leader arrives before node 5 begins an election, so node 5 keeps following the leader.
+  // Now node 5 is told, wrongly, that the leader's process has ended. But a message from the leader
+  // arrives before node 5 begins an election, so node 5 keeps following the leader.
   five.step(5, {PeerGone{NodeId(1)}});
   five.advance(1, 100ms);
   five.deliver_all();
@@ -988,9 +990,10 @@ TEST_F(RaftPaper, ANewLeaderCommitsNothingDuringTheLeaseOfTheOldOne) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
-// A leader with a lease answers reads on its own, so its successor must commit nothing until the
-// lease has expired. Any follower may become the successor, so all of them must know about the
-// lease. A follower that has restarted must learn about it again from the next heartbeat.
+// While a leader has a lease, it answers reads without asking its followers. These reads would miss
+// the writes of a new leader, so a new leader must commit nothing until the lease has expired.
+// Heartbeats tell all followers how long the lease lasts. A follower forgets this when it restarts,
+// and must learn it again from the next heartbeat.
 TEST_F(RaftPaper, ARestartedNodeLearnsOfTheLeaseAgain) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
@@ -1019,9 +1022,10 @@ TEST_F(RaftPaper, AfterATransferTheNewLeaderNeedNotWaitForALease) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
-// The leader asks node 2 to take over, but nothing happens. Perhaps the request is merely delayed,
-// so node 2 could still become the leader at any moment. For the rest of its term, the old leader
-// must therefore ask a quorum before it answers reads, instead of relying on a lease.
+// The leader asks node 2 to take over, but nothing happens. The request may merely be delayed, so
+// node 2 could still take over at any moment. It would then commit writes without waiting for the
+// old leader's lease to expire. So for the rest of its term, the old leader must not rely on a
+// lease, and must ask a quorum before it answers reads.
 TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);

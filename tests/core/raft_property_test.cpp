@@ -95,8 +95,8 @@ struct Action {
 };
 
 // A list of random actions. If the list makes the test fail, the library rapidcheck shortens it by
-// trying to remove one part at a time. The most recent attempt removed `chunk` actions, beginning
-// at position `at`.
+// trying to remove one part at a time. A shortened list remembers the size (`chunk`) and the
+// position (`at`) of the removed part, so that the search can continue from there.
 struct Actions {
   std::vector<Action> list;
   size_t chunk = 0;  // how many actions the last attempt removed; 0 at the start
@@ -173,8 +173,8 @@ class World {
   std::vector<std::string> apply(const Action& action) {
     const NodeNumber node = action.a % cluster_.node_count() + 1;
     if (!move_message(action) && !move_time(action, node)) move_node(action, node);
-    // If too many messages are in flight, drop the oldest ones. Otherwise, the messages would pile
-    // up while no action delivers them.
+    // If too many messages are in flight, drop the oldest ones. Otherwise, messages would pile up
+    // whenever the random test happens not to deliver any for a long time.
     while (cluster_.flights().size() > 200) cluster_.flights().pop_front();
     return cluster_.take_narration();
   }

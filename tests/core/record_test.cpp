@@ -122,10 +122,9 @@ RC_GTEST_PROP(RecordProperty, AnyBytesAreSafe, (const std::string& bytes)) {
 TEST(Record, ExampleInReadme) { EXPECT_EQ(readme_example("record"), hex_of(one_record("hits+5"))); }
 
 #ifndef TALLY_SANITIZED
-// Bytes::passing() is for short-lived data, such as the name in a request. Small values share
-// memory blocks, and a block is freed only when all its values are gone. So short-lived data must
-// not share a block with log entries, which live much longer. Otherwise, a single log entry could
-// keep a whole block of dead values in memory.
+// Small Bytes values share memory blocks, and a block is freed only when all its values are gone.
+// So one long-lived log entry could keep a whole block of dead values in memory. To prevent this,
+// Bytes::passing() puts short-lived data, such as the name in a request, into separate blocks.
 TEST(Bytes, WhatPassesDoesNotLieBesideWhatStays) {
   std::vector<Bytes> log;
   const void* passing = nullptr;

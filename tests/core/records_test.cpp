@@ -80,8 +80,9 @@ TEST(Records, RefusesCommandsForRecordsThatHaveChanged) {
   EXPECT_EQ(execute(records, "merge hosts a@1 env=qa"), "version=3 count=1");
   EXPECT_EQ(execute(records, "delete hosts a@1"),
             "refused: the record 'a' was changed after version 1: it has version 3");
-  // "delete hosts {}@2" deletes all records, provided that none has changed since version 2. Record
-  // `a` has version 3, so nothing may be deleted, not even the unchanged record `b`.
+  // In the next command, "{}" selects all records, and "@2" demands that none has changed since
+  // version 2. The table has two records: `a` has changed since then, and `b` has not. So the
+  // command must delete nothing, not even `b`.
   const uint64_t hash = records.hash();
   EXPECT_EQ(execute(records, "delete hosts {}@2"),
             "refused: the record 'a' was changed after version 2: it has version 3");
@@ -122,15 +123,15 @@ TEST(Records, LimitsTheWorkOfARequest) {
   const uint64_t hash = records.hash();
   EXPECT_TRUE(execute(records, "delete hosts {}").starts_with("refused: too many records"));
   EXPECT_TRUE(execute(records, "delete hosts {!n}").starts_with("refused: too many records"));
-  // No record has n < 0, so the next command would delete nothing. It must still be refused,
-  // because checking all 12,000 values of `n` is too much work.
+  // The next command would delete nothing, because no record has n < 0. But finding this out means
+  // checking all 12,000 records from above. That is too much work, so the command must be refused.
   EXPECT_TRUE(execute(records, "delete hosts {n<0}").starts_with("refused: too many records"));
   EXPECT_EQ(records.hash(), hash);
   // A query that would take too much work is not refused, but stops early. `next` in the reply
   // tells the client at which record to continue.
   EXPECT_TRUE(read(records, "select hosts {!n}").starts_with("version=12000 next=h"));
-  // A selector with 400 more conditions takes longer to check for each record, so the query must
-  // stop after fewer records.
+  // A query stops when it has done a fixed amount of work. With 400 more conditions, each record
+  // takes more work to check, so the query must stop after fewer records.
   std::string selector = "!n";
   for (int i = 0; i < 400; ++i) selector += ",!a";
   const std::string few = read(records, fmt::format("select hosts {{{}}}", selector));

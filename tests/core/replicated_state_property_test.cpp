@@ -134,9 +134,9 @@ class Model {
   }
 
   // Returns true if the table of idempotency keys has room for the key of `step`. One client
-  // address must not fill the table. So an address that holds N keys gets another only if more than
-  // N places are free. N is counted separately for keys that came with a command, and for keys that
-  // a client has only asked about.
+  // address must not fill the table, so it may take at most half of the room that the others have
+  // left. A key is stored when a client sends a command, or asks what became of a command. These
+  // two kinds of keys are counted separately.
   bool has_room_for_key(const Step& step) const {
     if (keys_.size() >= step.count_max) return false;
     const auto held = static_cast<uint64_t>(std::ranges::count_if(keys_, [&](const auto& each) {
@@ -212,8 +212,8 @@ rc::Gen<SessionIncrement> requests() {
       rc::gen::set(&SessionIncrement::lower, bounds()),
       rc::gen::set(&SessionIncrement::upper, bounds()),
       rc::gen::set(&SessionIncrement::session,
-                   // Each of the 3 session numbers gets 16 of the 48 values. One of the 16 gives a
-                   // wrong session secret, so that request must be refused.
+                   // Pick one of 3 sessions. A session id includes a secret, like a password. In 1
+                   // of 16 cases, use a wrong secret, so that the request must be refused.
                    rc::gen::map(rc::gen::inRange<uint64_t>(0, 48),
                                 [](uint64_t bits) {
                                   return SessionId(bits % 3, {0, bits / 3 == 0 ? 1u : 0u});

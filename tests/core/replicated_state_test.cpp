@@ -15,8 +15,9 @@
 namespace tally {
 namespace {
 
-// Contains a replicated state of counters, and short functions that apply commands to it. Each log
-// entry gets the timestamp `now_`, in nanoseconds. This time advances only if a test changes it.
+// Holds a ReplicatedState whose state machine is a set of counters. Short helper functions apply
+// commands to it. Each log entry gets the timestamp `now_`, in nanoseconds. This time advances only
+// if a test changes it.
 class ReplicatedStateTest : public ::testing::Test {
  protected:
   Result apply(EntryType type, Bytes data) {
@@ -189,10 +190,10 @@ TEST_F(ReplicatedStateTest, RepeatedSequenceIsAnsweredNotExecuted) {
   EXPECT_EQ(hits(), 6);
 }
 
-// If a different command arrives with a sequence number that was already used, it must be rejected,
-// and must not get the answer stored for that number. Otherwise, an attacker could use up a
-// client's sequence numbers in advance. The client's increments would then seem to succeed without
-// being executed.
+// If a different command arrives with a sequence number that was already used, it must be rejected.
+// It must not get the answer stored for that number. Otherwise, an attacker could send a command
+// with a client's next sequence number. The client's own increment would then get the attacker's
+// stored "OK", without being executed.
 TEST_F(ReplicatedStateTest, AnAnswerBelongsToOneCommand) {
   const SessionId session = opened();
   const Result first = add(session, 1, 0, 1, "junk");
@@ -327,12 +328,12 @@ TEST_F(ReplicatedStateTest, AnAddressWithoutRoomForKeysCanStillAskForAnOutcome) 
   EXPECT_EQ(send(4, {.delta = 1}), ok(2));
 }
 
-// An expired idempotency key stays in the table for a while. A new command with the same key reuses
-// its place, and so must be executed even if the table is full.
+// A new command that reuses an expired idempotency key takes that key's place in the table. So the
+// command must be executed even if the table is full.
 //
-// Suppose that the node removed the old key and then refused the command for lack of room. The key
-// would be forgotten too early, and a client that asked about the old command would be told that it
-// was never applied.
+// The node must not remove the old key and then refuse the command. Expired keys are kept for a
+// while, for clients that ask what became of an old command. Without the key, the node would
+// wrongly answer that the old command was never applied.
 TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 2), ok(1));
   EXPECT_EQ(add_once({0, 2}, {.delta = 1}, 1000, 2), ok(2));
@@ -523,8 +524,8 @@ TEST_F(ReplicatedStateTest, ZeroIsAbsent) {
   EXPECT_EQ(add(session, 4, 1), ok(1)) << "and it starts from 0 again";
 }
 
-// Provides two states that begin with the same open session. The tests change the states in
-// different ways, and compare their hashes.
+// Provides two ReplicatedState objects, each with the same open session. The tests change the two
+// objects in different ways, and compare their hashes.
 class StateHashTest : public ReplicatedStateTest {
  protected:
   void SetUp() override {
@@ -535,8 +536,9 @@ class StateHashTest : public ReplicatedStateTest {
   // These tests compare two states, but commands always go to `state_`. Swapping it with `other_`
   // lets a test send commands to the second state.
   void swap() { std::swap(state_, other_); }
-  // Gives `state_` and `other_` the same log index, and the same stored answers in their sessions.
-  // The hash of a state includes these two things, and the tests want to compare only the rest.
+  // Makes the sessions in `state_` and `other_` forget their answers to earlier commands, and
+  // brings both states to the same log index. The answers and the index are part of the hash, and
+  // would otherwise hide whether the change under test affects the hash.
   void forget_answers() {
     for (int i = 0; i < 2; ++i) {
       while (state_.applied_index() < LogIndex(10)) noop();
@@ -604,7 +606,8 @@ TEST(StateHash, DoesNotDependOnWhenItIsComputed) {
     asked_once.apply(entry);
     EXPECT_NE(asked_often.state_hash(), before);
   };
-  // Use more sessions than may have an outdated hash at the same time.
+  // The hash of a changed session is recomputed only when it is needed, or when too many sessions
+  // (more than 64) have changed. Use enough sessions to test the second case, too.
   constexpr uint64_t kSessionCount = 100;
   for (uint64_t i = 0; i < kSessionCount; ++i) apply(open_data(1000, kSessionCount));
   for (uint64_t number = 1; number <= kSessionCount; ++number) {

@@ -109,8 +109,8 @@ RC_GTEST_PROP(Snapshot, EqualsThePrefixAndTheLogGoesOnFromIt, ()) {
     SnapshotReader reader(state, piece_bytes);
     bool last = false;
     while (!last) {
-      // In some runs, build each piece of the snapshot in several steps, and apply log entries
-      // between the steps.
+      // Build the next piece of the snapshot bit by bit, with up to `parts` calls of fill(). Apply
+      // a log entry between the calls.
       for (size_t part = 0; part < parts; ++part) {
         if (reader.fill(work_bytes)) break;
         if (next < count) state.apply(entries[next++]);

@@ -259,10 +259,10 @@ class PeerFuzz {
                        .operation = CloseSessionRequest{SessionId(1'000'000)}}});
   }
 
-  // Checks that the group serves requests again once the forged messages have stopped. The time
-  // limit is one minute plus the duration of the attack. Forged messages may have raised one node's
-  // term throughout the attack. Terms can rise only at a limited rate, so the other nodes may need
-  // just as long to catch up.
+  // Checks that the group serves requests again once the forged messages have stopped. Forged
+  // messages may have raised one node's term throughout the attack. As a defence, each node limits
+  // how fast its term can rise, so the other nodes may need just as long to catch up. The time
+  // limit is therefore the duration of the attack plus one minute.
   void expect_service() {
     served_ = false;
     const Time until = now_ + (now_ - kBegin) + std::chrono::seconds(60);

@@ -30,8 +30,8 @@ class BatchingTest : public testing::Test {
                        .applied_count = committed});
   }
   // Simulates a batch of `count` requests that takes 500 microseconds to commit. After the commit,
-  // batching_ may decide to wait for more requests. If it does, `back` new requests arrive while it
-  // waits.
+  // batching_ may decide to wait for more requests. `back` is the number of requests that arrive
+  // during this wait.
   void batch(uint64_t count, uint64_t back) {
     now_ += microseconds(10);
     turn(now_, last_ + count, last_);
@@ -53,7 +53,8 @@ TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
   turn(microseconds(0), 110, 100);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   // The leader stops reading from its clients until deaf_until(), so that their requests form a
-  // larger batch. A message from another node must not make this pause longer.
+  // larger batch. Next, the log grows although the leader has not read from any client (`heard` is
+  // false). This must not make the pause longer.
   turn(microseconds(300), 115, 105, /*heard=*/false);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.keeps());
@@ -97,9 +98,9 @@ TEST_F(BatchingTest, NeverWaitsLongerThanItLeavesClientsAlone) {
   EXPECT_EQ(batching_.keeps_until(), kStart + microseconds(902'000));
 }
 
-// After a commit, the leader expects one new request for each command that it has just answered,
-// and waits briefly for them. Here, one log entry contains 40 commands, so the leader must wait for
-// 40 requests, and not just for one.
+// A client usually sends its next request as soon as it gets an answer. So after a commit, the
+// leader waits briefly for as many requests as it has just answered. Here, one log entry contains
+// 40 commands, so the leader must wait for 40 requests, and not just for one.
 TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
   const auto turn_with = [&](uint64_t last, uint64_t committed, uint64_t applied_count) {
     batching_.on_turn({.began = kStart,
@@ -134,9 +135,9 @@ TEST_F(BatchingTest, WaitsForFewConnectionsOnly) {
   EXPECT_TRUE(batching_.keeps());
 }
 
-// After a commit, the leader waits for the clients that it has just answered to send their next
-// requests. It must not wait if it has answered nobody, for example because the entries came from
-// an earlier leader.
+// After a commit, the leader delays the next batch, so that the clients that it has just answered
+// can add their next requests. It must not delay the batch if it has answered nobody, for example
+// because the entries came from an earlier leader.
 TEST_F(BatchingTest, WaitsForNobodyWhenNobodyWasAnswered) {
   turn(microseconds(0), 200, 100);
   turn(microseconds(300), 200, 200, true, true, 0);
@@ -169,8 +170,9 @@ TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // From now on, all ten clients send their next requests promptly. Waiting for these requests is
-  // useful again, so the leader must go back to waiting after every batch.
+  // So far, the leader has waited in vain to get the next requests of all ten clients into one
+  // batch, so it now rarely waits. From here on, all ten requests arrive in time. The leader must
+  // notice this, and go back to waiting after every batch.
   for (int i = 0; i < 64; ++i) batch(10, 10);
   EXPECT_TRUE(waited_);
   batch(10, 10);

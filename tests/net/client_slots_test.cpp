@@ -50,9 +50,10 @@ TEST_F(ClientSlotsTest, OthersGetAPlaceFromTheAddressWithTheMost) {
   EXPECT_EQ(displaced_, 2u) << "the client that has been silent for longest";
   EXPECT_TRUE(come(6, 9));
   EXPECT_EQ(displaced_, 3u);
-  // All four slots are in use: IP address 7 has two connections, and addresses 8 and 9 have one
-  // each. This is as fair as possible, so none of them gets another connection. But a new address
-  // must still get a slot, which is taken away from address 7.
+  // All four slots are in use: IP address 7 has two, and addresses 8 and 9 have one each. Client 7
+  // now tries to connect from addresses 8, 7 and 10. Address 8 is refused, because it would merely
+  // swap roles with address 7. Address 7 already has the most. But address 10 has no slot yet, so
+  // it gets one from address 7.
   EXPECT_FALSE(come(7, 8));
   EXPECT_FALSE(come(7, 7));
   EXPECT_TRUE(come(7, 10));

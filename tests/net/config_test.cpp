@@ -19,8 +19,8 @@ ServerOptions options_of(const std::string& text) {
   return options;
 }
 
-// Returns the error message for a configuration file with this content. The flags that every node
-// needs are set correctly.
+// Returns the error message for a configuration file with the content `text`. This function fills
+// in the required flags itself, so any error comes from the file.
 std::string error_of(const std::string& text) {
   ServerOptions options;
   options.id = NodeId(1);

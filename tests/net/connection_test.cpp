@@ -76,8 +76,9 @@ TEST_F(ConnectionTest, ANameIsLookedUpAndEachOfItsAddressesTried) {
   close(listening);
 }
 
-// A client may disconnect before its requests are handled. The node must then still know the
-// client's address. Otherwise, the limits for each address would have no effect on such clients.
+// A node limits what the clients of one IP address may use, such as the number of sessions. So it
+// must know a client's address even if the client disconnects before its requests are handled.
+// Otherwise, a client could escape these limits by disconnecting.
 TEST_F(ConnectionTest, TheAddressOfAClientIsKnownAfterItHasDisconnected) {
   std::string error;
   const int listening = listen_on("127.0.0.1:0", error);

@@ -47,9 +47,9 @@ TEST_F(HeldSessionsTest, RequestsWithoutAnAnswerCount) {
   EXPECT_TRUE(open(1));
 }
 
-// Clients from 10,000 addresses each open one session, which then ends. HeldSessions must forget
-// the ended sessions without waiting for an address to reach its limit of three sessions.
-// Otherwise, its memory would grow with every new address.
+// Clients from 10,000 addresses each open one session, which then ends. HeldSessions normally looks
+// for an address's ended sessions only when that address reaches its limit. Here, no address does.
+// HeldSessions must still forget the ended sessions, or its memory would grow with every address.
 TEST_F(HeldSessionsTest, ManyAddressesComeAndGo) {
   for (uint64_t origin = 1; origin <= 10'000; ++origin) {
     EXPECT_TRUE(open(origin));

@@ -64,8 +64,8 @@ TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
     } else {
       EXPECT_NE(std::this_thread::get_id(), stuck);
       if (others == 0) taken_over = monotonic_now();
-      // The first thread is still blocked, so this thread must not be allowed to block. If both
-      // were blocked, no thread would be left to run the event loop.
+      // The first thread stays blocked until `others` reaches 3. Until then, this thread must not
+      // be allowed to block too, or no thread would be left to run the event loop.
       if (others < 3) {
         EXPECT_FALSE(threads.may_block());
       }
@@ -84,9 +84,9 @@ void wait_for(const std::atomic<bool>& flag) {
   while (!flag) std::this_thread::sleep_for(milliseconds(1));
 }
 
-// run() must not return while a thread is still blocked. Here, the two threads take turns to block.
-// The first thread ends the event loop while the second one is blocked, so run() must wait for the
-// second thread.
+// LoopThreads has two threads: when the one that runs the event loop blocks, the other takes over.
+// Here, the first thread blocks, and later the second. The first thread then ends the event loop
+// while the second is still blocked. run() must not return until the second thread has finished.
 TEST(LoopThreads, EndsOnlyWhenTheOtherThreadIsBack) {
   LoopThreads threads(milliseconds(2));
   const std::thread::id first = std::this_thread::get_id();
@@ -115,8 +115,8 @@ TEST(LoopThreads, EndsOnlyWhenTheOtherThreadIsBack) {
     }
     return true;
   });
-  // run() must not return until the thread that called block() has finished. That thread may still
-  // use objects that the caller destroys after run().
+  // run() must have waited for the second thread, which was still blocked. Otherwise, that thread
+  // could use objects that are destroyed after run() returns.
   EXPECT_TRUE(returned);
 }
 

@@ -143,10 +143,11 @@ TEST_F(NodeFileTest, AFileWithoutAKeyGetsOne) {
   EXPECT_TRUE(file.is_proven(9, "made with a lost key"));
   // The file had no signing key, so load() has created one. store_members() must not save this key.
   //
-  // The peers remember how long this node's log was, together with the node's signature. Once the
-  // new key is saved, the old signatures become invalid, and the node no longer believes those
-  // lengths. So the node must save the length itself together with the key, which only
-  // store_batches() does.
+  // A node signs the length of its log and sends it to its peers. They send it back later, so that
+  // the node can notice lost entries. A node without a saved key cannot check the signature, so it
+  // trusts the peers. Once the new key is saved, the node rejects lengths that were signed before,
+  // and must rely on its own file. So only store_batches(), which updates the length in the file,
+  // may save the key.
   ASSERT_EQ(file.store_members({LogIndex(5), {{.id = NodeId(3), .directory_id = 0x33}}}), "");
   NodeFile again;
   ASSERT_EQ(again.load(directory_), "");
@@ -158,8 +159,8 @@ TEST_F(NodeFileTest, AFileWithoutAKeyGetsOne) {
   EXPECT_FALSE(last.is_proven(9, "made with a lost key"));
 }
 
-// While a node fetches its lost log again, it comes across old lists of members. They must not
-// overwrite the newer list in the file NODE.
+// A node that fetches its lost log again also gets old entries with outdated lists of members.
+// These lists must not overwrite the newer list that NodeFile has saved.
 TEST_F(NodeFileTest, AnOldListOfMembersChangesNothing) {
   NodeFile file;
   ASSERT_EQ(file.load(directory_), "");
@@ -187,8 +188,8 @@ TEST_F(NodeFileTest, ANewNodeAcceptsEveryPeerUntilItIsAMember) {
 }
 
 // The file named NODE has a line such as "batch: 5", which says that the node has written at least
-// 5 batches to its log. If somebody removes this line, the file must be rejected. Otherwise, a node
-// that has lost its log would think that it has never run.
+// 5 batches to its log. Without this line, a node that has lost its log would look like a new node
+// that has not written anything yet. So if somebody removes the line, the file must be rejected.
 TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
   std::string text = read();
   const std::string began = "batch: 5\n";
@@ -196,9 +197,9 @@ TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
   EXPECT_NE(load(text.replace(text.find(began), began.size(), "")), "");
 }
 
-// `tallyctl unsafe-recover` makes one node the only member of its group. The former members must
-// stay locked out, even if a new member later reuses one of their node ids. So the node recognises
-// each former member by another id: the random one that is stored in that member's data directory.
+// `tallyctl unsafe-recover` removes all members of a group except one survivor. The survivor must
+// never accept the removed nodes again. It cannot recognise them by their node ids, because new
+// members may reuse those. So it remembers the random ids of their data directories instead.
 TEST_F(NodeFileTest, ANodeThatWasLeftBehindIsRecognisedByItsDirectory) {
   const Member self{.id = NodeId(1), .directory_id = 0x1234};
   const Member added{.id = NodeId(3), .directory_id = 0x4712};

@@ -34,8 +34,8 @@ class RedisTest : public testing::Test, protected RedisOwner {
     server_ = std::make_unique<RedisServer>(loop_, config_, owner);
   }
 
-  // ---- Functions that take the place of the node to which the Redis server sends its requests.
-  // Requests are answered in order, but only when the test calls serve_one() or serve().
+  // ---- A fake node. The Redis server sends its requests to these functions instead of a real
+  // node. Requests are answered in order, but only when the test calls serve_one() or serve().
 
   void on_redis_request(Envelope&& envelope) override { requests_.push_back(std::move(envelope)); }
   const ReplicatedState& redis_state() const override { return state_; }
@@ -99,8 +99,8 @@ class RedisTest : public testing::Test, protected RedisOwner {
     server_->reply(now);
     server_->submit(now);
   }
-  // Takes the place of the node: executes and answers the requests of the RedisServer until it
-  // sends no more.
+  // Takes the place of the node: executes and answers requests until the RedisServer stops sending
+  // new ones.
   void serve() {
     step();
     while (!requests_.empty()) serve_one();
@@ -155,8 +155,8 @@ class RedisTest : public testing::Test, protected RedisOwner {
   Duration skipped_{0};  // how far the server's clock is ahead of the real time
   bool leads_ = true;
   std::string leader_address_;
-  // Set this to make reads wait. With the value 2, for example, the fake node tells each read to
-  // wait until two more log entries have been applied.
+  // Set this to make reads wait for log entries. For example, if this is 2 and the log is applied
+  // up to entry 5, a new read must wait until entry 7 is applied.
   uint64_t index_ahead_ = 0;
   std::deque<Envelope> requests_;
   std::unique_ptr<RedisServer> server_;
@@ -651,9 +651,9 @@ TEST_F(RedisTest, AStrangerCannotMakeIncrementsVanish) {
 }
 
 // A follower forwards a request, and the leader refuses it because the session has expired or the
-// sequence number is wrong. The follower must tell the client two things:
-// - That the outcome is UNKNOWN, because an earlier attempt may have been applied.
-// - Why this attempt was refused, so that the client stops repeating it.
+// sequence number is wrong. The client may have sent the same request before, and that earlier
+// attempt may have been applied. So the follower must report the outcome as UNKNOWN. It must also
+// say why this attempt was refused, so that the client stops repeating it.
 TEST_F(RedisTest, AFollowerSaysWhyASequenceNumberIsWrong) {
   const std::string session = open_session();
   for (const auto& [reason, words] :

@@ -136,8 +136,8 @@ TEST(Tls, TheFirstByteDecidesWhetherTlsIsUsed) {
   EXPECT_TRUE(server.receive());
   EXPECT_FALSE(server.stream.has_tls());
   EXPECT_EQ(server.received, "PING");
-  // 0x16 is the first byte of every TLS handshake. Here it is ordinary data, because TLS can begin
-  // only with the very first byte of a connection.
+  // A connection that begins with the byte 0x16 uses TLS. This connection has already begun with
+  // "PING", so 0x16 is now ordinary data.
   ASSERT_EQ(write(ends[0], "\x16", 1), 1);
   EXPECT_TRUE(server.receive());
   EXPECT_EQ(server.received, "PING\x16");
@@ -202,9 +202,9 @@ TEST(Tls, OtherNodesDoNotWaitForTheHandshakesOfStrangers) {
   server.credentials.spend_handshake_time(kStranger, std::chrono::seconds(1));
   EXPECT_TRUE(server.receive());
   EXPECT_TRUE(server.stream.has_tls());
-  // The server spends only a limited time on handshakes in each iteration of its event loop. Known
-  // nodes have a separate allowance of this time. Once it is used up, their handshakes must wait,
-  // too.
+  // The server spends only a limited time on handshakes in each iteration of its event loop. It has
+  // one time budget for the other nodes of the cluster, and one for strangers. When the nodes have
+  // used up their own budget, their handshakes must wait, too.
   server.credentials.spend_handshake_time(kOtherNode, std::chrono::seconds(1));
   EXPECT_FALSE(server.credentials.has_handshake_time(kOtherNode));
 }

@@ -43,7 +43,8 @@ struct TlsSettings {
 };
 
 // The state that a test node keeps for one of its Raft groups, including a temporary data
-// directory. For simplicity, `id` is used as the id of both the node and this directory.
+// directory. A real data directory has a random id, by which peers recognise it. For simplicity,
+// this one has the same id as its node.
 class TestGroup final : private TransportOwner {
  public:
   TestGroup(const std::string& name, uint64_t id, uint64_t node_count) {
@@ -149,8 +150,8 @@ class TestNode final {
 };
 
 // Connects to node 1, sends messages, and stores the answers for the test. It poses as the node
-// `claimed_node`, or as a client if this is 0. If `claimed_node` is above 3, it claims to have been
-// added to the original group of three.
+// `claimed_node`, or as a client if this is 0. Nodes 1 to 3 are the group's original members, so
+// with a higher number it poses as a member that was added later.
 class Visitor final : private ConnectionOwner {
  public:
   Visitor(Loop& loop, const std::string& certificate, uint64_t claimed_node)
@@ -173,8 +174,8 @@ class Visitor final : private ConnectionOwner {
   // Adds a message that this fake peer or client will send once it has connected. Returns the
   // message, for the test to fill in.
   net::NetMessage& add_message() { return messages_.emplace_back(); }
-  // Queues a message to the node under test, which says that the group consists of `members`.
-  // `index` is the index of the log entry that contains this list.
+  // Queues a message that tells the node under test: "the group consists of `members`". `index` is
+  // the index of the log entry that contains this list.
   void report(uint64_t index, const std::vector<Member>& members) {
     net::LogProgress& progress = *add_message().mutable_log_progress();
     progress.set_members_index(index);
@@ -290,10 +291,10 @@ TEST_F(TransportTest, NodesWithCertificatesReachEachOther) {
   TestNode two(loop_, 2, {"good/node2"});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   EXPECT_FALSE(one.peer().without_tls() || two.peer().without_tls());
-  // A node limits the time that it spends on TLS handshakes, with one budget for unknown IP
-  // addresses and another for its peers. When an unknown address has used up its budget, node 1
-  // must still accept handshakes from node 2's address, 127.0.0.1. Otherwise, an attacker could
-  // keep node 2 from reconnecting.
+  // A node limits the time that it spends on TLS handshakes. All unknown IP addresses share one
+  // budget, and the node's peers share another. When the first budget is used up, node 1 must still
+  // accept handshakes from node 2's address, 127.0.0.1. Otherwise, an attacker could keep node 2
+  // from reconnecting.
   const Origin stranger(1);
   one.credentials().spend_handshake_time(stranger, std::chrono::seconds(1));
   EXPECT_FALSE(one.credentials().has_handshake_time(stranger));
@@ -322,9 +323,10 @@ TEST_F(TransportTest, AFalseReportDoesNotSeparateHonestNodes) {
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
 }
 
-// Node 4 is a new member, but node 1's log does not say so yet. Node 2 tells node 1 the truth about
-// node 4. Node 3 lies: it invents many other members, and reports a wrong id for node 4's data
-// directory, so that the real node 4 looks like an impostor. Node 1 must still let node 4 connect.
+// Node 1 must let the new member, node 4, connect, although node 1's log does not name it yet. Node
+// 1 recognises a member by the id of the member's data directory, and must learn node 4's id from
+// its peers. One peer reports the right id. The other peer lies: it reports a wrong id, and also
+// invents many more members.
 TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
   const std::vector<Member> real = {{.id = NodeId(4), .directory_id = 4, .address = address_of(4)}};
   std::vector<Member> invented;
@@ -343,8 +345,8 @@ TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
     Visitor newcomer(loop_, "", 4);
     run({&one}, [&] { return !newcomer.answers.empty(); });
     EXPECT_EQ(newcomer.answers[0].hello_reply().refusal(), net::REFUSAL_NONE);
-    // Node 1 knows about node 4 only from its peers. That is enough to let node 4 connect, but node
-    // 1's status must list only the members that its own log names.
+    // The peers' reports are enough to let node 4 connect. But node 4 is not in node 1's log yet,
+    // so it must not appear in node 1's status.
     net::Status status;
     one.transport().add_status(status);
     EXPECT_EQ(status.peers_size(), 2);
@@ -352,8 +354,8 @@ TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
 }
 
 // Node 2 has moved to a new address while node 1 was down. Node 1 hears the new address only from
-// node 3, and must use it. This is safe even if node 3 lies, because node 2 has to identify itself
-// with its certificate.
+// node 3, and must use it. Node 3 cannot redirect node 1 to an impostor in this way, because
+// whoever answers at the address must show node 2's certificate.
 TEST_F(TransportTest, ANodeThatHasMovedIsFoundAtItsNewAddress) {
   TestNode one(loop_, 1, {"good/node1"}, kWireVersion, 1);
   const std::vector<Member> old = {{.id = NodeId(1), .address = address_of(1)},
@@ -394,9 +396,9 @@ TEST_F(TransportTest, APeerCannotInventABatchNumber) {
   }
 }
 
-// Node 1 tells node 2 that it has written 70 batches to its log. Then it restarts with an older
-// copy of its data directory. Node 2 must send the number 70 back, so that node 1 notices that it
-// has lost data.
+// Nodes tell each other how many batches they have written to their logs, to detect lost data.
+// Here, node 1 reports 70 batches to node 2, and then restarts with an older copy of its data
+// directory. When node 1 reconnects, node 2 must send the 70 back, so that node 1 notices the loss.
 TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   TestNode one(loop_, 1, {});
   TestNode two(loop_, 2, {});

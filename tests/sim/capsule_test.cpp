@@ -14,8 +14,8 @@ namespace {
 
 using RunVerdict = RunResult::Verdict;
 
-// A run that fails because it exceeds the limit of 2000 events. It reaches the limit only after
-// node 1 has crashed, because some tests need a fault before the failure.
+// A run that fails because it exceeds the limit of 2000 events. Some tests need a fault before the
+// failure, so node 1 crashes early in the run.
 constexpr const char* kFailing =
     "seed: 5 params { duration_ms: 3000 event_count_max: 2000 network { loss_ppm: 10000 } } "
     "fault { kind: CRASH trigger { at_ms: 300 } target { node: 1 } duration_ms: 100 }";
@@ -161,9 +161,9 @@ TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
   EXPECT_EQ(replay(parted_at(whole, first_fault - 1), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault + 1), result), ReplayOutcome::kGone);
-  // Imitate a failing run that was saved in an older format, with a hash of the run only at every
-  // 64th event. The replay passes, but cannot tell whether it still matched the saved run when the
-  // first fault began. So it must report kDiverged, and must not claim that the bug is gone.
+  // Imitate a failing run that was saved in an older format, which stores a hash only at every 64th
+  // event. A replay without a failure shows that the bug is gone only if it matches the saved run
+  // up to the first fault. Here, the hashes are too far apart to prove this, so expect kDiverged.
   Capsule old = parted_at(whole, first_fault + 1);
   old.clear_marks();
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);

@@ -1,6 +1,6 @@
-// Tests the simulator with systems other than Tally. The nodes in these tests have no logic of
-// their own: each test decides what they report and send. For a test with a working counter
-// service, see tests/library_test.py.
+// Tests that the simulator can run replicated systems other than this project's Raft library. The
+// nodes in these tests have no logic of their own: each test decides what they report and send. For
+// a test with a working counter service, see tests/library_test.py.
 #include <gmock/gmock.h>
 
 #include <functional>
@@ -108,8 +108,8 @@ class ForeignSystem : public testing::Test {
     return result_.violation ? result_.violation->clause : to_string(result_.verdict);
   }
   // Runs a cluster in which n3 misbehaves. All nodes report n1 as the leader of term 2, but after
-  // 500 ms, the function `mistake` changes what n3 reports. Returns the rule that the run has
-  // violated. If there is none, returns the run's verdict, such as "ok".
+  // 500 ms, the function `mistake` changes what n3 reports. Returns the name of the violated rule,
+  // or a text such as "ok" if no rule was violated.
   std::string verdict_of_mistake(const Puppet::Act& mistake) {
     return verdict([=](Puppet& node) {
       node.follow(1, 2);
@@ -177,8 +177,8 @@ TEST_F(ForeignSystem, ASystemCanBringItsOwnRules) {
 }
 
 TEST_F(ForeignSystem, ClientsRepeatAnIncrementOnlyIfItWasNotApplied) {
-  // The nodes execute every request. But for 100 ms, they hide their success: they give the answer
-  // `claim` instead, for example a false "not applied".
+  // The nodes execute every request successfully. But for 100 ms, they answer with `claim`, such as
+  // "not applied", instead of "done".
   const auto claims = [](SystemAnswer::Result claim) {
     return [claim](Puppet& node) {
       node.result = node.act_count == 5 ? claim : SystemAnswer::Result::kDone;
@@ -217,15 +217,15 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
     };
   };
   // The nodes must serve clients again 10 s after the start of the run. The simulator extends this
-  // deadline once. That is enough for nodes that are busy until 13 s, but not for nodes that are
-  // busy until 25 s.
+  // deadline once, to about 18 s. The argument counts steps of 100 ms, so the nodes are busy until
+  // 13 s in the first run, and until 25 s in the second.
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
   EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
 }
 
-// Tests what the simulator counts as progress while nothing is committed for a long time. Followers
-// that catch up with a new leader's old entries make progress. Nodes that only store new entries do
-// not, because a client's retries could add such entries for ever.
+// When nothing is committed for a long time, the simulator keeps waiting only if the nodes make
+// progress. Copying the leader's existing entries to followers counts as progress. Storing new
+// entries does not count, because a client's retries could add new entries for ever.
 TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   const auto leader_begins_with = [](uint64_t old_count) {
     return [old_count](Puppet& node) {

@@ -1,7 +1,6 @@
-// Tests LogWitness, which checks the answers that simulated clients get when the cluster stores
-// something other than counters. It must accept correct answers and notice each kind of wrong one.
-// The last tests use it on whole simulated clusters, which store either records with labels or a
-// map of strings.
+// Tests LogWitness, which uses the committed log to check the answers that simulated clients got.
+// It must accept correct answers and notice each kind of wrong one. The last tests use it on whole
+// simulated clusters with two different state machines, such as a map of strings.
 #include "sim/workload/log_witness.h"
 
 #include <gtest/gtest.h>
@@ -30,9 +29,9 @@ class LogWitnessTest : public ::testing::Test {
     if (get) operation.set_get(true);
     return operation;
   }
-  // Tells the checker under test that the operation `id` was committed as a log entry with
-  // `command` and the idempotency key `key`. To imitate a retry that must not be executed again,
-  // pass the same key twice.
+  // Tells the checker under test that the operation `id` was committed as a log entry that contains
+  // `command`. `key` is the idempotency key: a second call with the same key imitates a retry,
+  // which must not be executed again.
   void commit(const OperationId& id, const std::string& command, uint64_t key) {
     const std::string bytes = workload_.request(id, operation(command));
     workload_.on_commit({++last_index_, Term(1), LogTime(1), EntryType::kCommand,

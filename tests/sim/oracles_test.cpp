@@ -108,8 +108,8 @@ class Actor {
   // Makes the node run once without changing its state, by sending it a message that it ignores.
   // Tests use this to make the simulator check the node again.
   Actor& idles() { return receive(2, VoteReply{}); }
-  // Flips a bit in this node's log and restarts the node. A node discards all entries of a damaged
-  // log, so this node is then under repair with an empty log. It still knows its term and its vote.
+  // Flips a bit in this node's log and restarts the node. The node discards the whole damaged log,
+  // and waits for a leader to send the entries again. It still knows its term and its vote.
   Actor& rots() {
     while (queue_.now() < VirtualTime(std::chrono::milliseconds(100))) next_event();
     Fault rot;
@@ -133,8 +133,8 @@ class Actor {
     EXPECT_TRUE(raft().votes_lost());
     return *this;
   }
-  // Lets node 2, as the leader of term 1, send this node the log entry that it needs after losing
-  // its data. Then restarts this node.
+  // Repairs this node after it has lost its data: node 2, the leader of term 1, sends its whole
+  // log, which has only one entry. Then restarts this node.
   Actor& is_repaired_and_restarts() {
     AppendRequest append;
     append.term = Term(1);
@@ -171,7 +171,8 @@ class Actor {
     while (queue_.now() < end) next_event();
     return *this;
   }
-  // Delivers a client's request for a read index, which is how much of the log a read must see.
+  // Sends this node a client's request for a read index: the log index that must be applied before
+  // a read may be answered.
   Actor& reads() {
     host_->on_deliver(
         {{kFirstClient, endpoint_of(host_->id()), ClientRequest{.operation = ReadIndexRequest{}}}});
@@ -228,22 +229,22 @@ class OraclesTest : public ::testing::Test {
     judge_.on_receive(actor.host(), {endpoint_of(NodeId(from)), endpoint_of(actor.host().id()),
                                      std::move(message)});
   }
-  // Delivers a heartbeat from `leader` to the node. The simulator's checks are shown first the
-  // message, and then the node's new state.
+  // Delivers a heartbeat from `leader` to the node. The simulator's checks first see the heartbeat,
+  // and then the node's new state.
   void hears(Actor& actor, uint64_t leader, uint64_t term) {
     AppendRequest heartbeat;
     heartbeat.term = Term(term);
     shows(actor, leader, heartbeat);
     step(actor.hears(leader, term, 0, 0, 0));
   }
-  // Tells the simulator's checks that `voter` grants its pre-vote to `candidate`. In a group of
-  // three nodes, this one pre-vote is enough for the candidate to begin an election.
+  // Pretends that `voter` grants its pre-vote to `candidate`. Together with the candidate's own
+  // pre-vote, this is a majority of the three nodes, so the candidate may begin an election.
   void grants_pre_vote(uint64_t voter, uint64_t candidate, uint64_t term) {
     send(Actor(static_cast<uint32_t>(voter)), candidate,
          VoteReply{.term = Term(term), .pre_vote = true, .granted = true});
   }
-  // Shows the simulator's checks a correct start of an election for `term`: `node` first gets the
-  // pre-vote of another node, and then asks for votes.
+  // Pretends that `node` correctly begins an election for `term`: it first gets the pre-vote of
+  // another node, and then asks for votes.
   void campaign(uint64_t node, uint64_t term) {
     grants_pre_vote(node == 1 ? 2 : 1, node, term);
     VoteRequest request;
@@ -411,8 +412,8 @@ TEST_F(OraclesTest, ANodeWithoutAVoteBeginsAnElection) {
   expect_fires("members", "a node without a vote begins an election");
 }
 
-// Node 3 has lost its disk, and a new node with the same id replaces it. The group has added the
-// new node as a voter. So when it begins an election, the simulator must not report a violation.
+// Only a voter may begin an election. Here, node 3 loses its disk and is replaced by a new node
+// with the same id. The group makes the new node a voter, so its election is not a violation.
 TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   Actor replaced(3);
   step(replaced.is_replaced());
@@ -420,9 +421,9 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   expect_silent();
 }
 
-// A node that replaces a lost node does not inherit its right to vote, although it has the same id.
-// Here, a new node 3 begins an election before the group has made it a voter. The simulator's
-// checks must report a violation.
+// Node 3 loses its disk and is replaced by a new node with the same id. The old node was a voter,
+// but the new node must become one before it may begin an election. Here, the simulator's checks
+// see the election first, so they must report a violation.
 TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
   step(Actor(3).is_replaced().times_out());
   expect_fires("members", "a node without a vote begins an election");
@@ -477,9 +478,9 @@ TEST_F(OraclesTest, ALeaderReplacesAnEntry) {
   step(first.leads(3));
   step(first.appends_one());
   expect_silent();
-  // Fake a leader that overwrites its own log: create a second node with the number 1, which the
-  // simulator's checks mistake for `first`. The new node becomes the leader of the same term, and
-  // writes entry 1 again.
+  // Fake a leader that overwrites its own log. Create a fresh node with the same id as the leader
+  // above, so that the simulator's checks take them for one node. The fresh node becomes the leader
+  // of the same term, and writes its log from the beginning.
   step(Actor(1).leads(3));
   expect_fires("leader append-only", "a leader replaced an entry of its log");
 }
@@ -510,8 +511,8 @@ TEST_F(OraclesTest, TheSameEntryCommittedByAllIsFine) {
 }
 
 TEST_F(OraclesTest, CommittedBeyondTheLog) {
-  // Make the simulator's checks believe that a node commits an entry which it does not have. To do
-  // this, the test gives the entry to the node without letting the checks see that.
+  // Give the node an entry, but hide this from the simulator's checks. Then let the node commit the
+  // entry. To the checks, the node seems to commit beyond the end of its log.
   quorum_media(1, {entry(1, 1)});
   step(Actor(1).takes(2, 1, {entry(1, 1)}).hears(2, 1, 1, 1, 1));
   expect_fires("state machine safety", "committed beyond the log");
@@ -579,9 +580,9 @@ TEST_F(OraclesTest, AnAcknowledgementOfWhatTheMediaHaveOfAnotherTerm) {
   expect_fires("durability", "an acknowledged entry is not durable");
 }
 
-// A follower creates an acknowledgement for entries from the leader of term 1. Before it is sent,
-// the leader of term 2 replaces these entries. The simulator must not report a violation, because
-// the acknowledgement was true when the follower created it.
+// A follower creates an acknowledgement for entries of term 1. Before the acknowledgement is sent,
+// the leader of term 2 replaces one of them. The simulator must not report a false acknowledgement,
+// because it was true when the follower created it.
 TEST_F(OraclesTest, AnAcknowledgementOfAnEarlierTermIsJudgedByTheLogBeforeTheStep) {
   Actor follower(1);
   media(1, {Term(1), kNoNode}, {entry(1, 1), entry(2, 1)});
@@ -698,9 +699,9 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
   expect_silent();
 }
 
-// A node loses its disk, gets its log back from the leader, and crashes right afterwards. After the
-// restart, it still does not know for whom it voted in this term. That is safe as long as it does
-// not vote again in the term, so the simulator must not report a violation.
+// A node loses its disk, and with it the record of its vote. It gets its log back from the leader,
+// and crashes before the simulator has checked it again. So the simulator sees a repaired node that
+// restarts without its vote. This is no violation, provided the node does not vote again this term.
 TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);
@@ -790,9 +791,9 @@ TEST_F(OraclesTest, AVoteAgainstALeaderThatWasHeardLately) {
   Actor follower(1);
   hears(follower, 2, 1);
   expect_silent();
-  // Fake a bug: node 1 votes for node 3 just after it has heard from its leader. `follower` runs
-  // correct code and would refuse. So let a second node with the id 1 cast the vote. The
-  // simulator's checks cannot tell the two apart.
+  // Fake a bug: node 1 votes for node 3 just after it has heard from its leader. The node above
+  // would refuse, so a fresh copy of node 1 casts the vote. The simulator's checks cannot tell the
+  // two apart.
   step(Actor(1).votes_for(3, 2));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -801,9 +802,8 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   Actor follower(1);
   hears(follower.waits(150), 2, 1);
   expect_silent();
-  // The simulator's checks must see `follower` grant a pre-vote just after it has heard from its
-  // leader. Its correct Raft code would refuse, so another object with the same node id grants the
-  // pre-vote in its place. That object is willing to do so, because it has not heard from the
+  // Fake a bug: node 1 grants a pre-vote just after it has heard from its leader. The node above
+  // would refuse, so a copy of node 1 grants the pre-vote instead. The copy has not heard from the
   // leader for 201 ms, more than an election timeout.
   VoteRequest request;
   request.term = Term(2);
@@ -813,7 +813,7 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
 }
 
 // A node that has just heard from its leader must ignore a vote request, even one with a newer
-// term. Here, the node grants the vote, so the simulator's checks must report a violation.
+// term. This test fakes a buggy node that grants the vote, so the simulator must report it.
 TEST_F(OraclesTest, AVoteRequestDoesNotExcuseTheVote) {
   Actor follower(1);
   hears(follower, 2, 1);
@@ -825,9 +825,9 @@ TEST_F(OraclesTest, AVoteRequestDoesNotExcuseTheVote) {
 }
 
 // A follower that has just heard from its leader must normally refuse a pre-vote. But here, the
-// leader (node 2) asks for votes in a newer term, which shows that it no longer leads. So the
-// follower may immediately grant a pre-vote to another candidate (node 3), and the simulator must
-// not report a violation.
+// leader has stepped down, and the follower knows this because the former leader asks it for a
+// vote. So the follower may grant a pre-vote at once, and the simulator must not report a
+// violation.
 TEST_F(OraclesTest, APreVoteIsFineAfterTheLeaderItselfHasAskedForVotes) {
   Actor follower(1);
   hears(follower.waits(150), 2, 1);
@@ -861,9 +861,9 @@ TEST_F(OraclesTest, AVoteAfterALongSilenceIsFine) {
   EXPECT_EQ(follower.raft().hard_state().voted_for, NodeId(3));
 }
 
-// A follower may vote for another node as soon as it is told that its leader's process has ended.
-// But if it then hears from the leader again, the leader is evidently alive, and such a vote is a
-// violation.
+// A follower can learn that its leader has crashed, because the leader refuses connections. The
+// follower may then vote for another node at once. But if it hears from the leader again before it
+// votes, the leader is alive, and the vote is a violation.
 TEST_F(OraclesTest, AVoteAfterAHintIsFineUntilTheLeaderIsHeardAgain) {
   Actor follower(1);
   hears(follower, 2, 1);
@@ -915,8 +915,8 @@ TEST_F(OraclesTest, AnElectionForATransferThatNobodyAskedFor) {
 TEST_F(OraclesTest, ALeaderThatStepsDownForNoReason) {
   step(Actor(1).leads(3));
   expect_silent();
-  // Fake a leader that becomes a candidate for no reason. A real leader would not do this, so
-  // create another Actor with the id 1. The simulator's checks see both Actors as the same node.
+  // Fake a leader that becomes a candidate for no reason. The leader above would not do this, so a
+  // fresh copy of node 1 begins the election. The simulator's checks cannot tell the two apart.
   step(Actor(1).campaigns(3));
   expect_fires("leadership", "a leader steps down although a quorum answers it");
 }
@@ -932,10 +932,9 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
   step(Actor(1).leads(3));
   expect_silent();
-  // Fake a leader that fails to step down when nobody answers it. To do so, create another node
-  // with the number 1, which waits for one second and then becomes the leader. The simulator's
-  // checks cannot tell the two nodes apart, so they see one leader that has had no answer for a
-  // whole second.
+  // Fake a leader that fails to step down when nobody answers it. A fresh copy of node 1 becomes
+  // the leader one second later than the node above. The simulator's checks take the two for one
+  // node, which seems to have led for that whole second without getting an answer.
   step(Actor(1).waits(1000).leads(3).idles());
   expect_fires("leadership", "a leader leads on although no quorum answers it");
 }

@@ -161,8 +161,8 @@ rc::Gen<Fault> fault_of(const Params& params) {
 // Returns random parameters for a run. Each section, such as `clock`, is either random or left at
 // its defaults, so that rapidcheck can simplify a failing case section by section.
 //
-// The random delays in `network`, `disk` and `workload` are chosen to suit the random election
-// timeout in `raft`. So if `raft` keeps its defaults, these three do too.
+// The sections `network`, `disk` and `workload` are random only if `raft` is random too. Their
+// random delays suit the random election timeout in `raft`, but may not suit the default one.
 Params any_params() {
   Params params;
   params.set_nodes(*rc::gen::element<int64_t>(2, 3, 4, 5));
@@ -292,8 +292,8 @@ TEST(RandomPlan, IsShownAsTheTextOfAScenario) {
   EXPECT_EQ(rc::toString(scenario), "\nfault { kind: RING }\n");
 }
 
-// Checks that the randomly generated plans of faults use every field that a plan can have. A field
-// that they never use would go untested.
+// Checks that the random scenarios use every field that can describe a fault or a run's parameters.
+// A field that is never used would go untested.
 TEST(RandomPlan, SaysAllThatAPlanCanSay) {
   std::set<std::string> said;
   const auto add = [&said](const google::protobuf::Message& message) {

@@ -1,6 +1,6 @@
-// Tests scenarios. Each run that a file in scenarios/ describes must have the result that the file
-// expects, and must be the same when it is repeated. If a scenario contains an error, the message
-// must name the position in the text or the name of the field.
+// Tests for scenarios, which are text files that describe a simulated run. Each file in scenarios/
+// must give its expected result, and must give the same run every time. If a scenario contains an
+// error, the message must name the position in the text or the name of the field.
 #include "sim/plan/scenario.h"
 
 #include <fmt/format.h>
@@ -88,9 +88,9 @@ TEST_P(ScenarioFile, RunsOkTwiceWithOneDigest) {
   EXPECT_EQ(first.checkpoints, second.checkpoints);
 }
 
+// A scenario's expectations apply only to its own seed. With another seed, the run only has to
+// pass the simulator's general checks.
 TEST_P(ScenarioFile, BreaksNothingOnAnotherSeed) {
-  // A scenario's expectations apply only to its own seed. With another seed, the run only has to
-  // pass the simulator's general checks.
   if (kSanitized) GTEST_SKIP() << "RunsOkTwiceWithOneDigest executes the same code";
   const Scenario scenario = load(GetParam());
   if (expects_violation(scenario)) GTEST_SKIP() << "it breaks a rule on purpose, with any seed";
@@ -428,8 +428,8 @@ TEST(ScenarioText, EachTimeOfAPlanHasABound) {
           << timed.before << error_at(beyond);
     }
   }
-  // after_ms may be at most 1000000000. This fault occurs twice, and the second occurrence adds 5
-  // ms to after_ms. That exceeds the limit, so the fault must be rejected.
+  // after_ms may be at most 1000000000. Each repetition of a fault adds every_ms to after_ms. Here,
+  // the second occurrence gets 999999996 + 5, which is too much, so the fault must be rejected.
   EXPECT_NE(spec_error("fault { kind: RING times: 2 every_ms: 5 "
                        "trigger { when { committed: 1 } after_ms: 999999996 } }")
                 .find("fault 2 needs after_ms within"),
@@ -505,8 +505,8 @@ TEST(ScenarioText, AFaultsMistakeIsToldAtItsField) {
             "f:3:44: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 }\nby_ms: 3 }"), "f:4:1: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 } times: 3 }"), "f:3:41: ");
-  // A missing field has no position, so the error must give the position of the enclosing block.
-  // This is `appended` in the first case below, and `fault` in the second.
+  // An error cannot give the line and column of a missing field, so it must point to the enclosing
+  // block. The first error below must point to `appended`, and the second to `fault`.
   EXPECT_EQ(place(start + "target { node: 1 } trigger { when { appended { } } } }"), "f:3:37: ");
   EXPECT_EQ(place(start + "target { node: 1 } }"), "f:2:1: ");
 }
@@ -527,9 +527,9 @@ TEST(ScenarioText, KnowsEveryClauseOfEveryOracle) {
     const std::string source = source_of(entry.path());
     const std::regex call("violate\\(\\s*\"([^\"]*)\",");
     for (std::sregex_iterator one(source.begin(), source.end(), call), end; one != end; ++one) {
-      // Find the rule names in a call violate(check, rule, message). There can be several, if the
-      // call chooses one with `?:`. So take all string literals after the first argument, up to the
-      // end of the statement or the fmt::format() that builds the message.
+      // The regex has found the source text of a call violate(check, rule, message). Extract
+      // `rule`, which may be several string literals, as in `x ? "a" : "b"`. So collect all
+      // literals after `check`, and stop at the message's fmt::format() or at the semicolon.
       const auto rest = one->suffix().first;
       std::string arguments(rest, std::min(source.end(), rest + 300));
       arguments = arguments.substr(0, std::min(arguments.find("fmt::"), arguments.find(';')));
@@ -658,7 +658,7 @@ TEST(Expectations, AnotherViolationThanTheExpectedStands) {
   EXPECT_EQ(result.violation->oracle, "hang");
 }
 
-// ---- saving a random run as a scenario that lists its parameters and faults
+// ---- saving the parameters and faults of a random run in a scenario file
 
 TEST(SpelledOut, RepeatsTheRunWithoutDrawingIt) {
   for (uint64_t seed = 1; seed <= effort(5); ++seed) {
@@ -675,9 +675,9 @@ TEST(SpelledOut, RepeatsTheRunWithoutDrawingIt) {
 
 // ---- recording a run's network faults and client operations, and replaying them
 
-// Simulates the run that `drawn` describes, and records its random choices: which messages were
-// lost, duplicated or otherwise disturbed, and which operations the clients began. Returns a
-// RunSpec for the same run that lists these choices explicitly.
+// Simulates the random run `drawn`, and records its random choices: which messages were lost,
+// duplicated or otherwise disturbed, and which operations the clients began. Returns a copy of
+// `drawn` in which fixed lists replace these random choices.
 RunSpec recorded(const RunSpec& drawn) {
   RunSpec asking = drawn;
   asking.record = true;
@@ -719,8 +719,8 @@ TEST(Recorded, OperationsAsAListGiveTheSameRunUntilTheLastHasBegun) {
     const RunResult as_listed = run(listed);
     EXPECT_EQ(as_listed.record.SerializeAsString(), as_drawn.record.SerializeAsString()) << seed;
     // Each checkpoint is a hash of the run so far. Compare only the first half of them, because the
-    // two runs may differ near the end. The original run schedules a few last operations that never
-    // begin, and the replay does not know about them.
+    // two runs may differ near the end. Only `as_drawn` schedules operations that are too late to
+    // begin. They are never recorded, so `as_listed` lacks them.
     ASSERT_GT(as_drawn.checkpoints.size(), 2u);
     const size_t half = as_drawn.checkpoints.size() / 2;
     EXPECT_TRUE(std::equal(as_drawn.checkpoints.begin(),

@@ -105,9 +105,9 @@ class PosixWorld final : public World {
   std::unique_ptr<PosixDisk> disk_;
 };
 
-// Runs the tests on the real disk, and syncs in the same way as the server. The event loop's thread
-// syncs small writes itself, which is faster than passing them to a worker thread. If such a sync
-// takes too long, a second thread takes over the event loop.
+// Runs the tests on the real disk, configured as in the server: the disk holds back short syncs
+// instead of passing them to a worker thread. The event loop's thread then does them itself, which
+// is faster. If such a sync takes too long, a second thread takes over the event loop.
 class HeldWorld final : public World {
  public:
   HeldWorld() {
@@ -384,9 +384,9 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   writeback_error = 0;
 }
 
-// PosixDisk normally passes each sync to a worker thread. After hold_syncs(), the event loop's
-// thread may do a sync itself, which is faster. Tests that PosixDisk allows this only if there is
-// little data to sync and no other disk call is in progress.
+// PosixDisk normally passes each sync to a worker thread. After hold_syncs(), it may hold a sync
+// back, so that the event loop's thread can do it instead, which is faster. Tests that PosixDisk
+// does so only if there is little data to sync and no other disk call is in progress.
 TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
   const TemporaryDirectory directory;
   Loop loop;

@@ -66,9 +66,9 @@ TEST(ReduceList, OfNothingTriesNothing) {
 }
 
 RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
-  // A fake test run: returns true if the list `items` "causes the failure". A list of odd length
-  // does so if it contains all of `wanted`. A list of even length needs only half of `wanted`. This
-  // irregular rule makes the work of reduce_list() harder.
+  // reduce_list() removes items as long as this function returns true. A list of odd length must
+  // contain all of `wanted`, but for a list of even length, any half of `wanted` is enough. The
+  // rule is irregular on purpose: an item that is needed now may become removable later.
   const auto serves = [&](const std::vector<int>& items) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
@@ -148,7 +148,7 @@ TEST(Times, ScaleTogether) {
   EXPECT_EQ(spec.params.duration_ms(), 1000);
 }
 
-// ---- shrinking a whole run, with a fake function that decides whether the run fails
+// ---- shrink(), which simplifies a failing run. A fake simulator decides which runs fail.
 
 SeedReport report(const std::string& verdict, const std::string& clause) {
   SeedReport report;
@@ -230,8 +230,8 @@ TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
   const std::string text = shrunken_scenario_text(result, "things-fall-up", "seed 9");
   Scenario scenario;
   ASSERT_EQ(parse_scenario(text, "scenario", scenario), "") << text;
-  // The scenario expects the check `gravity` to fail. That check exists only in this test, so
-  // make_run_spec() would reject the scenario. Remove the expectation.
+  // The scenario expects the violation that the fake simulator has reported, named `gravity`.
+  // make_run_spec() accepts only the names of real violations, so remove the expectation.
   scenario.clear_expect();
   RunSpec read;
   ASSERT_EQ(make_run_spec(scenario, static_cast<uint64_t>(scenario.seed()), {}, read), "");
@@ -248,8 +248,8 @@ TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
             std::string::npos);
 }
 
-// A fake simulator that reports a failure if n1 crashes and message 77 is lost, no matter which
-// operations the clients send.
+// Like pretend() above, but ignores the clients' operations: the crash and the lost message are
+// enough to make a run fail.
 SeedReport pretend_without_operations(const RunSpec& spec) {
   RunSpec any = spec;
   any.operations.clear();
@@ -336,8 +336,8 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ShrinkHooks hooks;
   hooks.run = [&](const RunSpec& candidate) {
     durations_ms.push_back(candidate.params.duration_ms());
-    // Pretend that a shortened run fails for only one seed in twenty. This forces shrink() to try
-    // several seeds.
+    // shrink() looks for a shorter run that still fails. Pretend that a shorter run fails for only
+    // one seed in twenty, so that shrink() must try several seeds.
     const bool original = candidate.params.duration_ms() == spec.params.duration_ms();
     const bool fails = original || candidate.seed % 20 == 0;
     return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
@@ -348,9 +348,9 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_FALSE(durations_ms.empty());
   EXPECT_EQ(durations_ms.front(), spec.params.duration_ms());
   durations_ms.erase(durations_ms.begin());
-  // shrink() first tries runs that last 15 election timeouts, and must not need longer ones here.
-  // It tries both the default election timeout and the one in `spec`, so compute the limit from the
-  // longer of the two.
+  // shrink() first tries runs that last 15 election timeouts. One of them fails here, so it must
+  // never try a longer run. It uses both the default election timeout and the one in `spec`, so the
+  // loop below allows 15 times the longer timeout.
   const int64_t calm_ms = 15 * calm_params().raft().election_timeout_ms();
   for (const int64_t duration_ms : durations_ms) {
     EXPECT_LE(duration_ms, std::max(short_ms, calm_ms));
@@ -365,9 +365,9 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   for (int i = 0; i < 20; ++i) add("put hosts h1 size=7");
   add("put hosts h2 size=7");
   add("delete hosts h2@21");
-  // The "@21" in the last request is a log index: that of request 21, which creates h2. The fake
-  // run fails only if this number is at most the position of the request that creates h2. So when
-  // shrink() removes earlier requests, it must lower the number as well, to keep the run failing.
+  // "delete hosts h2@21" refers to log entry 21, because the 21st request creates h2. If shrink()
+  // removes earlier requests, h2 is created in an earlier entry. The fake simulator below then
+  // reports a failure only if shrink() has lowered the 21 as well.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;
@@ -391,8 +391,8 @@ TEST(Shrink, RepeatsARareCoincidenceInAShortRun) {
     text += fmt::format("operation {{ client: 0 at_us: {} counter: 'a' add: 1 }} ", i * 49'000);
   }
   const RunSpec spec = spec_of(text);
-  // The fake simulator reports a failure if a run has all 100 operations. A shorter run fails only
-  // with one seed in 500, so shrinking must try hundreds of seeds to remove any operation.
+  // shrink() may remove operations only if the run still fails. This fake simulator makes that
+  // hard: once any of the 100 operations is removed, the run fails with only one seed in 500.
   ShrinkHooks hooks;
   hooks.run = [&](const RunSpec& candidate) {
     const bool is_lucky = candidate.operations.size() == 100 || candidate.seed % 500 == 0;
@@ -412,8 +412,8 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
     text += fmt::format("operation {{ client: {} at_us: {} counter: 'a' add: 1 }} ", i % 20,
                         i * 49'000);
   }
-  // The fake simulator reports a failure for the original run. A shorter run fails only if one
-  // client has eight operations, and the network delays random messages.
+  // With this fake simulator, the run above fails. A smaller run fails only if client 0 has at
+  // least eight operations, and random message delays are on. shrink() must find such a run.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const auto is_first = [](const ClientOperation& each) { return each.client() == 0; };
@@ -426,8 +426,9 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
 }
 
 TEST(Shrink, TriesAgainToListRandomOperations) {
-  // With a list of operations, the fake run fails only with the seed 3. So the first try to replace
-  // the random operations with a list does not work.
+  // shrink() tries to replace the randomly generated operations with a fixed list. This fake
+  // simulator then keeps the failure only with the seed 3. The run starts with another seed, so
+  // shrink() must try again.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     return spec.operations.empty() || spec.seed == 3 ? pretend(spec) : report("ok", "");
@@ -438,7 +439,9 @@ TEST(Shrink, TriesAgainToListRandomOperations) {
 }
 
 TEST(Shrink, LowersTheEntryThatAFaultWaitsFor) {
-  // The fake run fails only if the fault waits for the entry of the increment by 40.
+  // The run below has 40 increments, and a crash that waits until log entry 40 is committed. The
+  // fake simulator reports a failure only if the crash waits for the last increment. So when
+  // shrink() removes earlier increments, it must also lower the index that the crash waits for.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const bool fails = spec.plan.size() == 1 && !spec.operations.empty() &&
@@ -475,8 +478,8 @@ TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
 }
 
 TEST(Shrink, WarnsIfAHangHasShrunkToARunThatIsOnlyLong) {
-  // This hook replaces the simulator. It pretends that a run with all three faults never ends, and
-  // that a run with fewer faults ends after 300,000 events.
+  // This fake simulator pretends that the original run, which has three faults, never ends. If
+  // shrink() removes a fault, the run is merely long: it ends after 300,000 events.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const int64_t budget = spec.params.event_count_max();

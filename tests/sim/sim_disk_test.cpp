@@ -166,9 +166,9 @@ TEST_F(SimDiskTest, CrashDrawsAPrefixOfTheWritesForEachSectorAlone) {
       sectors += out[i * 512];
     }
     seen.insert(sectors);
-    // Count in how many sectors each write reached the disk. The first write filled its sectors
-    // with '1', and the second overwrote them with '2'. The disk keeps this order, so a sector that
-    // contains '2' counts for both writes.
+    // For each of the two writes, count the sectors that it reached before the crash. The first
+    // write stores '1', and the second overwrites it with '2'. A sector receives its writes in
+    // order, so a '2' means that both writes have reached the sector.
     const auto first =
         std::count_if(sectors.begin(), sectors.end(), [](char letter) { return letter != '-'; });
     const auto second = std::count(sectors.begin(), sectors.end(), '2');

@@ -417,10 +417,10 @@ TEST(SimNetworkTest, LinksDrawForThemselves) {
 }
 
 TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
-  // The random delay of a message depends on how many messages were sent on its link before it.
-  // This count must include lost messages, no matter how they were lost. Here, one network loses
-  // ten messages because a link is cut, and a second network loses ten because a connection is
-  // reset. All later messages must arrive at the same times in both.
+  // Each link numbers its messages, and a message's number is the seed for its random delay. Lost
+  // messages must get a number too, no matter how they were lost. Here, one network loses ten
+  // messages because a link is cut, and a second network loses ten because a connection is reset.
+  // All later messages must arrive at the same times in both.
   Net whole(noisy);
   Net cut(noisy);
   cut.network.cut(0, 1, +1);

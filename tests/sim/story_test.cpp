@@ -100,8 +100,8 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   World world(spec);
   RunResult result = world.run();
   ASSERT_TRUE(result.violation.has_value());
-  // Only some kinds of violation are explained by tracing one event back to its causes. This test
-  // needs such an explanation, so pretend that the violation is of the kind `durability`.
+  // This test needs explain_text() to list the events that led to one particular event. It does so
+  // only for some kinds of violation, so pretend that the kind is `durability`.
   result.violation->oracle = "durability";
   const std::string text = explain_text(spec, result, world.story(), 10);
   EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 40) << text;
@@ -109,9 +109,9 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   EXPECT_EQ(text.find("fault 1: "), std::string::npos) << text;
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
-  // When explain_text() shortens its output, it marks the gap with "lines in between". Ask it for
-  // one line fewer than it needs. The line that would have to go is too important to drop, so there
-  // must be no gap and no such mark.
+  // Set the limit to one line fewer than the explanation has. explain_text() would normally replace
+  // the oldest line with the note "... 1 lines in between". But it keeps important lines, such as
+  // faults, even beyond the limit. The oldest line is important, so the note must not appear.
   const size_t line_count = outline_of(result, world.story(), 0).lines.size();
   const std::string nearly_all = explain_text(spec, result, world.story(), line_count - 1);
   EXPECT_EQ(nearly_all.find("lines in between"), std::string::npos) << nearly_all;
@@ -249,8 +249,8 @@ TEST(Story, KnowsTheRequestsToAnyStateMachine) {
   EXPECT_GT(ok_count, 0u);
   EXPECT_GE(ok_count, result.ops.ok);  // reads by the local clients of nodes are not counted there
   const std::string page = report_html(spec, result, world.story(), "a run", "a command");
-  // The HTML report must contain a text such as "client 3's command". In the HTML source, each
-  // number in such a text is replaced by the placeholder \u0001.
+  // The report must show texts such as "client 3's command". To save space, the HTML source stores
+  // the numbers separately, and has the placeholder \u0001 in their place.
   EXPECT_NE(page.find("client \\u0001's command"), std::string::npos);
 }
 
@@ -306,10 +306,10 @@ TEST(Explain, KnowsWhenAViolationCanBeSeen) {
     return violation_ns(result, world.story());
   };
   EXPECT_EQ(seen_at({"durability", "", "", 0}), result.sim_time.count());
-  // If a failed check involves client requests, the reported time is that of the last answer. Here,
-  // one request is answered at 30 ns and the other is never answered, so the time is 30 ns.
+  // If a violation involves client requests, it becomes visible with the last answer. Here, one
+  // request is sent at 10 ns and answered at 30 ns. The other is sent at 20 ns and never answered.
   EXPECT_EQ(seen_at({"witness", "", "", 0, {}, {{0, 10, 30, ""}, {0, 20, {}, ""}}}), 30);
-  // If a violation involves a log entry, its reported time is the moment when the entry was first
+  // If a violation involves a log entry, the violation becomes visible when the entry is first
   // committed.
   const std::vector<Story::Line> lines = world.story().lines();
   const auto commit = std::find_if(lines.begin(), lines.end(), [](const Story::Line& line) {
@@ -351,9 +351,8 @@ constexpr const char* kLostAnswer =
 TEST(Explain, FollowsARequestThroughLossAndRetry) {
   const std::string text =
       explained_as(explained(kLostAnswer), {"exactly-once", "a clause", "a message", 0, {0, 2}});
-  // The violation names the increment by 100 as one of its causes. So the explanation must show
-  // this increment too, although it finished long before the network lost the answer to the
-  // increment by 10.
+  // The made-up violation involves two requests: the increments by 100 and by 10. The explanation
+  // must show both, although the first had finished before anything went wrong.
   expect_all(text, {"asks n2: increment c0 by 100 (session 2, sequence 1)",
                     "increment c0 by 100 (session 2, sequence 1) of n2 -> proposes entry 3",
                     "answers n2: 100", "to increment c0 by 100 (session 2, sequence 1)",

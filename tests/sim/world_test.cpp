@@ -32,8 +32,8 @@ RunSpec swarm(uint64_t seed, const std::vector<std::string>& assignments = {}) {
   return spec;
 }
 
-// Returns a run of 1.5 seconds without faults. The scenario `text` can change its parameters and
-// add faults.
+// Returns the specification of a run, which by default lasts 1.5 seconds and has no faults. `text`
+// can set parameters and add faults, in the syntax of a scenario file.
 RunSpec small(const std::string& text, uint64_t seed = 1) {
   Scenario scenario;
   EXPECT_EQ(parse_scenario(text, "test", scenario), "");
@@ -136,7 +136,7 @@ size_t common_checkpoints(const RunResult& a, const RunResult& b) {
   return same;
 }
 
-// ---- determinism: the same RunSpec always gives the same run
+// ---- determinism: a run depends only on its RunSpec, which includes the random seed
 
 TEST(Determinism, OtherLuckChangesOnlyWhatComesLater) {
   RunSpec spec = swarm(3);
@@ -216,8 +216,8 @@ TEST(Determinism, NoiseThatNeverHappensAndUnusedParametersChangeNothing) {
 
 TEST(Determinism, AFaultThatFindsNothingToDoChangesNoMessage) {
   // A RING fault lets each node talk only to its two neighbours. With three nodes, this cuts no
-  // link, so the results must be the same with and without the fault. The test cannot simply
-  // compare the hashes of the two runs, because the fault itself is hashed too.
+  // link, so the fault must change nothing. Compare what the clients and nodes have counted. The
+  // runs' digests (hashes of all events) would differ, because the fault is an event too.
   const RunResult plain = run(small(""));
   const RunResult idle = run(small("fault { kind: RING trigger { at_ms: 700 } duration_ms: 9 }"));
   EXPECT_EQ(idle.faults_idle, 1u);
@@ -237,8 +237,8 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
     const RunResult less = run(spec);
     // The second run lacks only the last fault, so both runs must be identical until that fault
     // begins. Each run records a hash every 64 events. If the fault begins after 80 % of the time,
-    // for example, about 80 % of these hashes should match. Require only half as many, because
-    // events are not evenly spaced in time.
+    // about 80 % of the hashes should match. But events are not evenly spaced in time, so the test
+    // would then require only 40 %.
     const int64_t end_ms = whole.sim_time.count() / 1'000'000;
     const auto expected =
         static_cast<size_t>(static_cast<int64_t>(whole.checkpoints.size()) * last_ms / end_ms / 2);
@@ -250,9 +250,9 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
 }
 
 TEST(Plan, AFaultIsDrawnByItsOwnNumber) {
-  // Making a run longer must add faults at its end, without changing the earlier ones. Faults that
-  // are triggered by an event are switched off here, because their deadlines depend on the length
-  // of the run.
+  // Making a run longer must add faults at its end, without changing the earlier ones. Some faults
+  // wait for an event, and give up at a time that depends on the length of the run. They would
+  // differ between the two runs, so aimed_percent=0 switches them off.
   const std::vector<std::string> open_end = {"faults.interval_ms=300", "faults.calm_end_ms=0",
                                              "faults.length_ms_max=10", "faults.aimed_percent=0"};
   std::vector<std::string> longer = open_end;
@@ -298,9 +298,9 @@ TEST(Plan, WhatIsCertainStrikesAlone) {
 }
 
 TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
-  // For this seed, the only random faults are two leadership transfers, which may have no effect.
-  // The simulator must replace the second one by a crash, so that the run is sure to test
-  // something.
+  // If none of a run's random faults is sure to have an effect, the simulator must replace the last
+  // one with a crash. This seed gives only two leadership transfers, and a transfer is not sure to
+  // change the leader.
   constexpr uint64_t kSeed = 364697;
   const std::vector<Fault> drawn = draw_plan(kSeed, draw_params(kSeed));
   ASSERT_EQ(drawn.size(), 2u);
@@ -311,7 +311,8 @@ TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
   EXPECT_EQ(spec.plan[0].kind(), TRANSFER);
   EXPECT_EQ(spec.plan[1].kind(), CRASH);
   expect_ok(run(spec));
-  // Without the crash, nothing happens if the transfer names the node that already leads.
+  // Show that the crash is needed: remove it, and try the remaining leadership transfer with each
+  // node as its target. If the target already leads, the run tests nothing (kVacuous).
   spec.plan.pop_back();
   int vacuous_count = 0;
   for (int64_t node = 1; node <= spec.params.nodes(); ++node) {
@@ -387,9 +388,9 @@ TEST(Hang, IsAViolation) {
   EXPECT_EQ(result.event_count, 1000u);
 }
 
-// With this seed, the leader is handing over to a node with a higher priority when the faults end.
-// The priorities have just changed again, so the transfer looks needless. The simulator must still
-// let it finish, and must not report its election as a violation.
+// Once all faults have ended, a change of leader is a violation, unless the new leader has a higher
+// priority. With this seed, a leadership transfer is already under way when the faults end, and its
+// target has just lost its higher priority. The simulator must allow this transfer anyway.
 TEST(Liveness, ATransferThatIsUnderWayMayFinish) { expect_ok(run(swarm(273041529))); }
 
 // After damage to its disk, n3 has forgotten its vote. To recover, it needs an answer from every
@@ -412,9 +413,9 @@ TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
 }
 
 TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
-  // Make the network so slow that every candidate gives up before the votes arrive. The slowness is
-  // a parameter of the run, so it remains when the simulator ends all faults. The simulator then
-  // waits in vain for a leader, and must report a violation.
+  // Make the network so slow that every candidate gives up before the votes arrive. At the end of a
+  // run, the simulator removes all faults and waits for a leader. But the slowness is a permanent
+  // setting and not a fault, so no leader is elected. The simulator must report a violation.
   const RunResult result =
       run(small("params { network { latency_us_min: 900000 "
                 "latency_us_max: 1000000 } }"));
@@ -565,9 +566,9 @@ TEST(Faults, AFailedSyncStopsTheNodeAtOnceAndOnce) {
   }
 }
 
-// A failed sync makes a node stop. Here, the sync takes 30 ms, but the fault that makes it fail
-// lasts only 29 ms. So the node stops after the fault has ended. The simulator must still start it
-// again.
+// A failed sync makes a node stop, and the simulator normally restarts it when the fault ends.
+// Here, a sync begins during a fault of 29 ms, but returns its error only after 30 ms. So the node
+// stops after the fault has ended. The simulator must still restart it.
 TEST(Faults, ANodeThatStopsAfterItsFaultHasEndedStartsAgain) {
   const std::string trace =
       traced(small("params { disk { sync_us_min: 30000 sync_us_max: 30000 } }" +
@@ -596,8 +597,8 @@ TEST(Faults, AFullDiskTakesNoEntriesAndGoesOnWhenThereIsRoom) {
 // applied", and reads must work. When the disks have space again, the cluster must continue without
 // help.
 //
-// A follower with a full disk may still have unused space inside its log files, so a single fault
-// may not stop it. The test therefore fills the disks four times, 100 ms apart.
+// A follower with a full disk may still have space inside its log files, or free some by deleting
+// old files. So each run fills the disks four times (`times: 4`).
 TEST(Faults, AQuorumOfFullDisksUnderALeaderWithRoomRefusesWritesAndServesReads) {
   for (int at_ms = 400; at_ms <= 600; at_ms += 50) {
     const RunResult result = run(small(
@@ -828,9 +829,10 @@ bool hears_during_fault(const std::string& trace, int to, int from) {
   return false;
 }
 
-// Runs a cluster with a network fault that lasts one second, and returns the trace. The clients
-// send so many requests that the trace shows which links still work. The clock of n1 jumps forward
-// early in the run, so that n1 reaches its election timeout first and becomes the leader.
+// Runs a cluster with a network fault that lasts one second, and returns the trace. `fields` gives
+// the fault's kind and targets. The clients keep the nodes busy, so every working link shows
+// messages in the trace. The clock of n1 jumps forward early in the run, so that n1 reaches its
+// election timeout first and becomes the leader.
 std::string cut_trace(const std::string& fields, int nodes) {
   return traced(small("params { nodes: " + std::to_string(nodes) +
                       " duration_ms: 2500 workload { clients: 5 think_us_max: 10000 } } "
@@ -885,9 +887,9 @@ TEST(Cuts, AFlappingLinkComesAndGoes) {
   expect_ok(run(spec));
   const RunResult steady =
       run(small(fault("kind: PARTITION target { node: 3 } duration_ms: 950", "at_ms: 500")));
-  // Both runs need one election timeout to elect their first leader. In the run with the partition
-  // (`steady`), n3 stays cut off, so it times out again. In the run with the flapping links
-  // (`spec`), n3 is never cut off for long enough to time out.
+  // Each run has one election timeout at its start, which elects the first leader. In the run
+  // `steady`, n3 is cut off without a break, so it causes more timeouts. In the run `spec`, the
+  // links of n3 are down for only 100 ms at a time, so n3 never times out.
   EXPECT_GT(seen(steady, NoteKind::election_timeout), 1u);
   EXPECT_EQ(seen(run(spec), NoteKind::election_timeout), 1u);
   EXPECT_GT(seen(run(spec), NoteKind::probing), 0u);
@@ -952,9 +954,9 @@ TEST(LocalReads, TheirLatencyDoesNotDependOnTheHeartbeat) {
   }
 }
 
-// n4 misses an increment, and later receives it as part of a snapshot. Right after that, the leader
-// hands its leadership over to n4. The simulator must not report this as a violation. The increment
-// is missing from n4's log, but it is durable in n4's snapshot.
+// A leader may hand its leadership over only to a node that has all of its entries. Here, n4 misses
+// an entry, receives a snapshot that covers it, and is asked to take over right afterwards. The
+// entry is not in n4's log, but the snapshot is enough, so this is not a violation.
 TEST(Transfer, MayFollowRightAfterASnapshot) {
   const RunResult result = run(small(R"(
       params { nodes: 4 steady_ms: 1 raft { snapshot_bytes: 30 kept_log_bytes: 0 }
@@ -1014,8 +1016,8 @@ TEST(Plan, AimedFaultsBeginAtEventsInsideNodes) {
     for (size_t i = 0; i < spec.plan.size(); ++i) {
       const Trigger& trigger = spec.plan[i].trigger();
       const int64_t begun_ns = result.record.begun_ns(static_cast<int>(i));
-      // Check only the faults that are triggered by an event and have a deadline. Faults that come
-      // from a scenario file may have no deadline.
+      // Check only the faults that wait for an event and give up at a deadline. Faults that come
+      // from a scenario file may wait without a deadline.
       if (!trigger.has_when() || !trigger.has_deadline_ms()) continue;
       ++aimed;
       if (begun_ns < 0) continue;
@@ -1036,9 +1038,9 @@ TEST(Plan, SomeRunsCutOffOneLeaderAfterTheOther) {
         std::count_if(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
           return fault.kind() == ISOLATE_LEADER && fault.trigger().has_when();
         });
-    // Use only runs that isolate the leader at least ten times, and have at most one other fault.
-    // That one is allowed because the simulator replaces the last fault with a crash if none of the
-    // planned faults is certain to have an effect.
+    // Use only runs that isolate the leader at least ten times, and have no other faults except
+    // one. The exception is for a crash that the simulator may put in: the isolations wait for
+    // events that may never happen, and every run needs one fault that is sure to happen.
     if (isolations < 10 || isolations + 1 < std::ssize(spec.plan)) continue;
     const RunResult result = run(spec);
     expect_ok(result);

@@ -88,17 +88,16 @@ class DiskWorld final : public SimDiskHost {
   }
 
   SimDisk disk{*this};
-  // The number of the moment at which the disk freezes, as if the node had crashed. 0 means never.
-  // There is one moment before and one after each write and each sync, and the first moment has the
-  // number 1.
+  // Chooses when the disk freezes, as if the node had crashed. 1 means just before the first write
+  // or sync, 2 just after it, 3 just before the second, and so on. 0 means never.
   uint64_t freeze_at = 0;
   // A list of all moments so far at which the node could have crashed, such as "just before a
   // sync". Each comes with the name of the file involved.
   std::vector<std::pair<DiskPoint, std::string>> points;
   std::vector<Synced> synced;
   uint64_t draw_count = 0;
-  // These three fields make one disk call fail. For example, kWrite, 3 and kIoError make the third
-  // write fail with kIoError. They have no effect until disk.set_faults(true) is called.
+  // Call number `fault_after` of the kind `fault_call` fails with the status `fault`. For example,
+  // fault_after = 3 makes the third write fail. This works only after disk.set_faults(true).
   DiskCall fault_call = DiskCall::kWrite;
   uint64_t fault_after = 0;
   DiskStatus fault = DiskStatus::kIoError;

@@ -97,8 +97,9 @@ class RecoveryFuzz final : private StorageClient {
     return settle([&] { wal_->write(write); });
   }
 
-  // Writes the data that the fuzzer will then damage. `seed` selects the number of log entries, and
-  // whether the node also replaces an entry, takes a snapshot or compacts its log.
+  // Imitates the normal life of a node, to create the files that the fuzzer will then damage. The
+  // number of log entries depends on `seed`. With some seeds, the node also replaces an entry,
+  // takes a snapshot or compacts its log.
   void live(uint64_t seed) {
     CHECK(start().outcome == Recovered::Outcome::kEmpty);
     for (uint64_t i = 1; i <= 4 + seed % 12; ++i) {
@@ -168,8 +169,8 @@ class RecoveryFuzz final : private StorageClient {
     world_.run();
   }
 
-  // Starts the node on the damaged files. Unless recovery rejects the files, the node then writes a
-  // new term and a new entry.
+  // Starts the node on the damaged files. If recovery accepts them, checks that the log is still
+  // usable, by writing a new term and a new entry.
   void go_on() {
     const Recovered recovered = start();
     judge(recovered);

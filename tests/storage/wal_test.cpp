@@ -147,7 +147,7 @@ std::string random_data(uint64_t seed, uint64_t key, size_t bytes_max) {
   return data;
 }
 
-// Returns a random write that the log can accept when it contains `state`. The write may contain a
+// Returns a random, valid write for a log whose current content is `state`. The write may contain a
 // new term and vote, and its entries may replace the newest entries of `state`.
 StorageWrite random_write(uint64_t seed, uint64_t key, const State& state, size_t data_bytes_max) {
   StorageWrite write;
@@ -341,9 +341,9 @@ class CrashRun {
     node.start();
   }
 
-  // Makes `count` random writes, but stops early if the disk freezes, as it does in a crash. The
-  // disk can freeze just before or just after each write or sync. These moments are numbered from
-  // 1, and `freeze_at` selects one of them. 0 means never.
+  // Makes `count` random writes, but stops early at a simulated crash. `freeze_at` chooses the time
+  // of the crash: 1 means just before the disk's first write or sync, 2 just after it, 3 just
+  // before the second, and so on. 0 means no crash.
   void write_some(uint64_t count, uint64_t freeze_at) {
     node.world.points.clear();
     node.world.freeze_at = freeze_at;
@@ -369,8 +369,8 @@ class CrashRun {
     torn += recovered.torn_bytes > 0;
     ASSERT_TRUE(allowed(state_of(recovered))) << recovered.message;
     kept += in_flight.has_value() && state_of(recovered) != acknowledged;
-    // From now on, treat the recovered state as acknowledged: the next recovery must not lose any
-    // of it.
+    // The node may now rely on everything that it has recovered, so the next recovery must not lose
+    // any of it.
     acknowledged = state_of(recovered);
   }
 
@@ -444,10 +444,10 @@ TEST(WalCrash, EveryDiskPoint) {
   EXPECT_GT(kept, runs / 20);
 }
 
-// The log prepares its next segment file by filling it with zeros. Writing them all at once would
-// delay the next sync, and writing them too slowly would make the log wait for the file. So the
-// next file must grow about twice as fast as the log, and be ready when the current file is half
-// full. This must also hold after a power loss.
+// The log prepares its next segment file in advance, by appending zeros to it. Appending them all
+// at once would delay the next sync, but the file must be ready in time. So the log appends about
+// two zero bytes for each byte of data that it writes. The next file is then ready when the current
+// one is half full. This must also hold after a power loss.
 TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   constexpr uint64_t kSegmentBytes = 64 << 10;
   constexpr uint64_t kChunkBytes = kSegmentBytes / 4;
@@ -575,9 +575,9 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
   EXPECT_TRUE(message_with(2, 0).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at index {}: ", in_first + 1)))
       << message_with(2, 0);
-  // Remove segment 1, as a compaction would, and damage the header of segment 2. Nothing now says
-  // at which log index segment 2 begins. Recovery knows only where it ends, because segment 3
-  // follows. So the message must say that the damage is "at or before" the last index of segment 2.
+  // Damage the header of segment 2, and remove segment 1, as a compaction would. Recovery then
+  // cannot tell the first log index of segment 2. It learns only the last index, from segment 3. So
+  // the message must say that the damage is "at or before" this last index.
   EXPECT_TRUE(message_with(2, 1).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", in_two)))
       << message_with(2, 1);
@@ -642,9 +642,9 @@ TEST_F(WalDamage, ALogThatEndsBeforeAKnownBatchIsDamaged) {
   EXPECT_TRUE(has_lost_votes(node.restart()));
 }
 
-// A node has lost its log, and has thereby forgotten whom it voted for. So it must not vote until
-// it is repaired. During the repair, its new log is damaged as well. Recovery must still report
-// that the vote is forgotten.
+// A node has lost its log, and with it the record of whom it voted for. So it must not vote until a
+// leader has sent it the log again. Meanwhile, the partly restored log is damaged as well. Recovery
+// must still report that the node does not know its vote.
 TEST(WalRepair, AForgottenVoteStaysForgottenIfTheNewLogIsDamaged) {
   Node node(1);
   node.config.known_batch = 1;
@@ -669,9 +669,9 @@ TEST(WalRepair, ALogThatIsGoneIsDamaged) {
   EXPECT_TRUE(has_lost_votes(node.restart()));
 }
 
-// If the last write in the log is unreadable, a crash may simply have interrupted it. But any later
-// write, even one without entries, proves that the unreadable write was once complete. Recovery
-// must then report damage.
+// If the last write in the log is unreadable, a crash may simply have interrupted it. But each
+// write begins with a header that says how much of the log was already synced. So even an empty
+// later write proves that the unreadable write was once complete. Recovery must then report damage.
 TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
   const std::vector<uint64_t> batch_ends = ends_in(3);
   ASSERT_TRUE(node.write(StorageWrite{}));
@@ -684,9 +684,9 @@ TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
 
 // ---- Repair
 
-// If the log is damaged near its beginning, the node starts a new, empty log. It keeps its term and
-// vote, because the undamaged end of the old log has a copy of them. Recovery must keep reporting
-// the damage at every restart, until the node marks the new log as fully repaired.
+// If the log is damaged near its beginning, the node starts a new, empty log. Every write repeats
+// the term and vote, so the node still finds them at the end of the old log. Recovery must report
+// the damage at every restart, until the node declares that it has got all lost entries back.
 TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
   node.world.flip(segment_name(1), ends_in(1)[1] + 20, 1);
   ASSERT_EQ(node.start().outcome, Outcome::kDamaged);
@@ -717,8 +717,8 @@ TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
 }
 
 // The files of a damaged log may still exist after a new log has replaced it. Recovery must ignore
-// them. Here, one old file has a wrong header and another has a wrong size, so even a brief look at
-// them would cause an error.
+// them. Here, one old file has a wrong header and another has a wrong size, so recovery would
+// report an error if it checked either file.
 TEST_F(WalDamage, WhatIsLeftOfALogThatWasReplacedSaysNothing) {
   const std::string other = node.media(2).substr(0, kSegmentRecordBytes);
   node.world.poke(segment_name(1), 0, other);
@@ -995,9 +995,9 @@ TEST_F(WalDamage, ASegmentOfAnotherDirectoryIsSaid) {
 }
 
 // An unreadable write at the end of the log is normal after a crash. Recovery reports damage only
-// if a later write follows it. A client could try to fake a later write, by sending a command whose
-// bytes look like the header of a write. If a crash interrupts the write of this command, recovery
-// must not report damage.
+// if it finds the header of a later write. But a client can put bytes that look like such a header
+// into a command. If a crash interrupts the write of this command, recovery must not mistake these
+// bytes for a later write.
 TEST(WalCrash, CommandsCannotPassForABatch) {
   Node node(1, {8192, 8192});
   node.start();
@@ -1008,8 +1008,8 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
     BatchHeader header;
     header.own = {1, batch + kBatchRecordBytes + kRecordHeaderBytes + forged.size()};
     header.proven = header.own;
-    // A malicious client hides this fake header in its command. It can get every field right except
-    // the id of the data directory, which it does not know.
+    // A malicious client puts this fake header into its command, so that recovery sees a later
+    // write. The client can guess every field except the id of the data directory.
     header.directory_id = 0;
     append_batch_record(header, forged);
   }
@@ -1152,8 +1152,8 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
-  // Overwrite the new file with the old one. The store ignores the end of this write, because the
-  // token does not belong to its current snapshot.
+  // Overwrite the new snapshot file with the old one. The last argument tags this write as part of
+  // no current snapshot, so the snapshot store ignores the disk's report that the write is done.
   node.world.disk.write(snapshot_name(LogIndex(4)), 0, std::as_bytes(std::span(old_file)),
                         SnapshotStore::kFirstToken);
   node.world.run();
@@ -1269,9 +1269,9 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                  .log_time_ns = 0,
                  .payload = "old"},
                 old);
-  // Overwrite a piece of the snapshot with old data, without the snapshot store noticing. The disk
-  // reports every completed write to the store. But the store ignores this one, because the last
-  // argument says that it belongs to snapshot 99, which does not exist.
+  // Overwrite a piece of the snapshot with old data. The disk reports every completed write to the
+  // snapshot store, which must not take this write for one of its own. So the last argument tags
+  // the write with a snapshot number that does not exist (99, stored above the low 8 bits).
   node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)),
                         SnapshotStore::kFirstToken + (99 << 8));
   node.world.run();
@@ -1310,9 +1310,9 @@ TEST(WalSnapshot, CallsOfDroppedOnesCompleteInAnyOrder) {
   node.world.disk.set_latency({Duration(10), Duration(10), Duration(10), Duration(10)});
   node.wal->finish_snapshot();
   const std::string name = snapshot_name(LogIndex(2));
-  // When a snapshot is finished, its file is renamed, and then read back as a check. Wait for the
-  // rename, and then slow down the read, so that it is still in progress while the next snapshots
-  // are written.
+  // This test needs a disk call for the first snapshot that is still running while later snapshots
+  // are written. A finished snapshot file is renamed, and then read back as a check. So wait for
+  // the rename, and make the read very slow.
   while (!node.world.disk.size(name)) ASSERT_TRUE(node.world.step());
   node.world.disk.set_slowdown(1000);
   ASSERT_TRUE(node.world.step());
@@ -1393,9 +1393,9 @@ TEST(WalSnapshot, CrashAtEveryDiskPoint) {
 TEST(WalFailure, AnyFailedCallStopsTheLog) {
   for (const DiskCall call : {DiskCall::kWrite, DiskCall::kSync, DiskCall::kCreate,
                               DiskCall::kRename, DiskCall::kSyncDirectory}) {
-    // If `call` is kWrite, for example, let the first write fail, then the second, and so on. The
-    // first few writes only fill new log files with zeros. Going up to 16 makes sure that writes of
-    // log entries are tested too.
+    // In each run, one disk call of the kind `call` fails: the first call, then the second, and so
+    // on. The first few writes only fill new log files with zeros. Going up to 16 makes sure that
+    // writes of log entries fail too.
     for (uint64_t after = 1; after <= 16; ++after) {
       Node node(after);
       node.start();
@@ -1428,8 +1428,8 @@ TEST(WalFailure, AnyFailedCallStopsTheLog) {
 TEST(WalFailure, AFailedSyncInTheBackgroundStopsTheLog) {
   Node spare(1);
   spare.start();
-  // This write fills so much of the current log file that the log prepares and syncs the next file
-  // in the background.
+  // Write a large entry. The current log file is then so full that the next file is prepared and
+  // synced in the background.
   ASSERT_TRUE(spare.write({std::nullopt, {entry(1, 1, std::string(500, 'a'))}}, false));
   spare.world.disk.fail_next_sync(true);
   spare.world.run();
@@ -1545,9 +1545,9 @@ TEST(WalFullDisk, ASnapshotWithoutRoomIsGivenUpAndGivesItsPartBack) {
   EXPECT_TRUE(node.write_snapshot(mark(1), {std::string(400, 'a'), std::string(400, 'b')}));
 }
 
-// The disk fills up while the log is creating its next segment file. The log must free the space of
-// the unfinished file. A write that needs the new segment must wait, and must complete once a
-// snapshot has allowed the old segments to be deleted.
+// The disk fills up while the next segment file is being created. The unfinished file must give its
+// space back, and a write that needs this file must wait. Then a snapshot makes the old segments
+// unnecessary. Deleting them frees space, so the waiting write must complete.
 TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   Node node(1);
   node.start();
@@ -1583,8 +1583,9 @@ TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   EXPECT_EQ(recovered.base.index + recovered.entries.size(), LogIndex(index));
 }
 
-// The log must not remove segment 1 until the first write to segment 2 is durable. Otherwise, a
-// crash could leave the log without any valid data.
+// A snapshot covers all entries in segment 1, so compaction may remove it. But compaction must wait
+// until the first write to segment 2 is durable. Otherwise, a crash could lose that write, and
+// neither segment would be left with valid data.
 TEST(WalFullDisk, NothingIsRemovedBehindAWriteUnderWay) {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     Node node(seed);

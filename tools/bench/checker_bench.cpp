@@ -105,8 +105,8 @@ class BenchRandom {
 // often the outcome of an increment is unknown.
 struct Family {
   std::string name;
-  // The values that increments add, all equally likely. If empty, they add random numbers from 1 to
-  // `domain`.
+  // Each increment adds one of these values, chosen with equal probability. If the list is empty,
+  // each increment adds a random number from 1 to `domain`.
   std::vector<int64_t> deltas;
   int64_t domain = 0;
   bool mixed_signs = false;
@@ -277,8 +277,8 @@ struct BenchOptions {
   uint64_t budget = 1'000'000;
   // Run only the benchmarks that have this many clients. The value 0 turns this filter off.
   int64_t client_count = 0;
-  // Measure only histories in which this many of every 1000 increments have an unknown outcome. The
-  // value -1 selects all histories.
+  // Measure only histories with this rate of unknown outcomes, per 1000 increments. The value -1
+  // selects all histories.
   int64_t per_mille = -1;
   int64_t name_count = 1;
   std::string only;  // only families whose names begin with this text
@@ -369,9 +369,9 @@ int write_history(const BenchOptions& options) {
 // Returns the text of a table cell: the time in milliseconds, or "unknown" if the checker could not
 // decide.
 //
-// Adds the word "masked" if an increment was deliberately applied twice, but the checker has found
-// no violation. This happens if the extra amount could also have come from another increment, whose
-// outcome is unknown.
+// Some histories contain a deliberate bug: one increment is applied twice. If the checker finds no
+// violation in such a history, the cell also says "masked". The bug is invisible if another
+// increment, whose outcome is unknown, could explain the counter's value.
 std::string cell(const Measured& measured, Verdict expected) {
   const Verdict verdict = measured.result.verdict;
   if (verdict == Verdict::kUnknown) return "unknown";
@@ -408,8 +408,8 @@ void print_table(const BenchOptions& options, bool broken) {
   fmt::print("\n");
 }
 
-// Shows how the checker's running time grows with the length of the history. Uses only kinds of
-// histories for which the checker nearly always reaches a verdict at any length.
+// Shows how the checker's running time grows with the length of the history. Avoids the hard kinds
+// of history, on which the checker would often give up.
 void print_growth(const BenchOptions& options) {
   const size_t op_counts[] = {10'000, 100'000, 1'000'000};
   fmt::print("| deltas | clients | unknown |");

@@ -133,8 +133,9 @@ class SnapshotFile {
   std::thread worker_;
 };
 
-// The result of Bench::turn(): how long the measurement took, and the longest pause between two
-// increments. The pause is in microseconds, and is measured both in wall time and in CPU time.
+// The result of one measurement, in which increments are applied in a loop: the duration of the
+// loop, and the longest pause between two increments. The pause is in microseconds, and is measured
+// both in wall time and in CPU time.
 struct Gaps {
   int64_t turn_ns = 0;
   double wall_longest = 0;
@@ -161,9 +162,9 @@ class Bench {
   // Measures how much background work delays increments. Applies increments for at least `turn_ns`
   // nanoseconds, and returns the longest pause between two of them.
   //
-  // After every 16 increments, it calls `step` to do some background work. The argument of `step`
-  // is true until the time is up. The measurement then continues until `step` returns true to say
-  // that its work is complete.
+  // After every 16 increments, calls step(has_time_left), which does some background work and
+  // returns true when that work is complete. The measurement ends once the time is up and the work
+  // is complete.
   template <class Step>
   Gaps turn(int64_t turn_ns, Step step) {
     Gaps gaps;
@@ -228,9 +229,9 @@ class Snapshots {
   Snapshots(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
       : state_(state), file_(file), piece_bytes_(piece_bytes) {}
 
-  // Does a small part of the work on the current snapshot, or begins the next snapshot. Pass false
-  // for `time` once the benchmark's time is up, so that no new snapshot begins. Returns true once
-  // the time is up and the last snapshot is written.
+  // Does a small part of the work on the current snapshot, or begins the next snapshot. `time`
+  // means "the benchmark has time left". Without time left, no new snapshot begins, and this
+  // function returns true as soon as the last snapshot is written.
   bool step(bool time) {
     if (!file_.idle()) return false;
     if (!reader_) {

@@ -2,8 +2,9 @@
 // input and output, and raft_fsm for the state machine.
 //
 // libraft expects set_term() and set_vote() to block until the disk has synced, but nothing can
-// block in the simulator. So they return at once, and the node sends nothing and handles no input
-// until the sync is complete. To the other nodes, this looks the same as blocking.
+// block in the simulator. So the node imitates blocking: the two functions return at once, but the
+// node sends nothing and handles no input until the sync is complete. The other nodes cannot tell
+// the difference.
 #include "tools/libraft/node.h"
 
 #include <fmt/format.h>
@@ -102,7 +103,7 @@ class Node final : public sim::SystemNode {
   std::vector<std::function<void()>> outputs_;
   std::map<uint64_t, Waiting> waiting_;
   std::unique_ptr<Counters> counters_ = std::make_unique<Counters>();
-  // The result of the last increment or read: whether the counters accepted it, and their reply.
+  // The result of the last increment or read: whether it succeeded, and the reply for the client.
   bool is_accepted_ = false;
   std::string reply_;
 };
@@ -320,8 +321,8 @@ void Node::on_applied(void* data, int status) {
 void Node::answer(const Waiting& waiting, Result result) {
   outputs_.push_back([this, number = waiting.request.number, result, reply = reply_] {
     // Tell the client who the leader is only if this node is a voter. In libraft, a non-voter may
-    // still name a leader that stepped down long ago. The two nodes could then send the client back
-    // and forth forever.
+    // still name a leader that stepped down long ago. The non-voter and that former leader could
+    // then redirect the client to each other forever.
     const bool is_voter = std::ranges::count(*voters(), env_.node_id()) > 0;
     env_.answer({number, result, reply, is_voter ? status()->leader : kNoNode});
     waiting_.erase(number);

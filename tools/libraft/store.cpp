@@ -28,8 +28,9 @@ Store::Store(sim::NodeEnv& env)
 // Creates the initial state of a new group, as raft_bootstrap() would: term 1, and one log entry
 // that lists the first members.
 //
-// A real cluster stores this state before its nodes start, so no crash can damage it. To get the
-// same effect, the simulation keeps it off the disk, and creates it again at every start.
+// No crash may damage this state, because a real cluster stores it safely before its nodes start.
+// Simulated crashes can damage data on the disk, so the state is not written there. Instead, this
+// function creates it again at every start.
 void Store::bootstrap() {
   raft_configuration members;
   raft_configuration_init(&members);

@@ -66,8 +66,8 @@ class Store final : private DiskClient {
   raft_term term_ = 0;
   raft_id vote_ = 0;
   Log log_;
-  // The callbacks of the unfinished wait_for_read() calls, oldest first. read_bytes_ is the buffer
-  // for their simulated reads.
+  // wait_for_read() starts a dummy disk read, only to wait for its delay. readers_ holds the
+  // callbacks that are still waiting, oldest first. read_bytes_ is the dummy read's buffer.
   std::deque<Done> readers_;
   std::string read_bytes_;
 };

@@ -90,9 +90,9 @@ std::string membership_trouble(const NodeAnswer& answer, const net::Status* lead
                   [&](const net::Member& member) { return member.id() == answer.id.value(); });
   const uint64_t id = answer.id.value();
   if (answer.message.status().role() == "waiting") {
-    // The node says that it waits to be added. If the leader has already added the node and is
-    // connected to it, the node only needs time to receive the group's data. The user need not do
-    // anything.
+    // The node believes that it has not been added yet, but this may be out of date. If the leader
+    // lists the node as a member and is connected to it, the node will soon receive the group's
+    // data. The user need not do anything.
     if (is_member && is_connected(*leader, id)) return {};
     const std::string command = members_command_text(printable(leader->group()));
     return is_member
@@ -189,9 +189,9 @@ void print_shot(const ClusterFlags& flags, const Shot& shot) {
              json_string(shot.text), shot.node.value());
 }
 
-// Finds out which nodes need a new snapshot, and returns one element for every node. Its `outcome`
-// is left empty if the node should take a snapshot. It is already filled in if the node has not
-// answered, or has applied nothing since its last snapshot.
+// Finds out which nodes need a new snapshot, and returns one Shot per node. Two kinds of nodes are
+// skipped: those that have not answered, and those that have applied nothing since their last
+// snapshot. They get their final Shot::outcome here. For all others, the outcome stays empty.
 std::vector<Shot> find_what_is_new(const std::vector<NodeAnswer>& answers) {
   std::vector<Shot> shots;
   for (const NodeAnswer& answer : answers) {
@@ -212,7 +212,8 @@ std::vector<Shot> find_what_is_new(const std::vector<NodeAnswer>& answers) {
   return shots;
 }
 
-// Returns a copy of `cluster` without the nodes whose snapshots are finished or have failed.
+// `shots` tracks the request for a snapshot on each node. Returns a copy of `cluster` with only the
+// nodes whose request has no outcome yet.
 Cluster undecided(const Cluster& cluster, const std::vector<Shot>& shots) {
   Cluster rest = cluster;
   rest.nodes.clear();
@@ -348,13 +349,13 @@ std::string refused_nodes(const std::vector<NodeAnswer>& answers) {
              answer.message.status().leader() == leader->id();
     });
   };
-  // Maps (node, reason) to the nodes that refuse that node's connections for that reason. This way,
-  // each reason is printed only once, even if several nodes give it.
+  // Maps (refused node, reason) to the refusing nodes. For example, (3, "wrong cluster") -> {1, 2}
+  // means that nodes 1 and 2 refuse node 3. This way, each reason is printed only once.
   std::map<std::pair<uint64_t, std::string>, std::vector<uint64_t>> refusing;
-  // For each node that neither leads nor follows the leader: the healthy nodes whose connections it
-  // refuses. For example, a node that was started with the wrong data directory refuses all others.
-  // These refusals are reported separately, because the user must fix the refusing node, not the
-  // refused ones.
+  // Maps an outsider to the healthy nodes that it refuses. A node is healthy if it is the leader or
+  // follows the leader, and an outsider otherwise. The outsider is probably the one at fault: for
+  // example, it may have the wrong data directory. So these refusals get their own message, which
+  // tells the user to fix the outsider.
   std::map<uint64_t, std::vector<uint64_t>> refused_by_outsider;
   for (const NodeAnswer& answer : answers) {
     const uint64_t id = answer.id.value();

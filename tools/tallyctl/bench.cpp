@@ -90,9 +90,9 @@ class Bench {
   // Holds the data of one operation in flight, and is then reused for the next one. Each client has
   // options_.pipeline slots, which limits its number of operations in flight.
   struct Slot {
-    // The client number that the history file shows for the operations that use this Slot. After an
-    // operation with an unknown outcome, the Slot gets a new number, because `tallysim check`
-    // allows no further operations from a client after such an outcome.
+    // The history file shows each Slot as a separate client, and `lane` is that client's number.
+    // The Slot gets a new number after an operation with an unknown outcome, because `tallysim
+    // check` allows no further operations from a client after such an outcome.
     uint64_t lane = 0;
     uint64_t sequence = 0;
     bool busy = false;
@@ -107,8 +107,8 @@ class Bench {
   struct Load {
     std::unique_ptr<CtlClient> client;
     std::vector<Slot> slots;
-    // The indexes of the elements of `slots` whose operation has ended, and whose next operation
-    // could not start yet (see begin_held()). Not used with --rate.
+    // The idle slots, as indexes into `slots`. They wait until the client may send another request
+    // (see begin_held()). Not used with --rate.
     std::vector<size_t> held;
   };
 
@@ -137,16 +137,17 @@ class Bench {
   const Cluster& cluster_;
   const BenchOptions& options_;
   const uint64_t seed_;
-  // The names of all counters begin with this text. `tallysim check` assumes that all counters
-  // begin at 0, so the default prefix contains a random number, which makes the names new.
+  // The names of all counters begin with this text. The default prefix is random, so that each
+  // benchmark uses new counters, which start at 0. `tallysim check` relies on this start value when
+  // it verifies the benchmark's results.
   const std::string prefix_;
   // The name of the counter, if the benchmark uses only one. It is stored here to avoid creating
   // the same string for each operation.
   const Bytes only_counter_;
   Loop loop_;
   std::deque<Load> loads_;
-  // Used only with --rate: the queue of free slots. A slot holds one operation of a client while it
-  // is in flight. Each element is a client and an index into its `slots`.
+  // Used only with --rate: the queue of slots that are free for a new operation. The pair (load, i)
+  // stands for load->slots[i].
   std::deque<std::pair<Load*, size_t>> idle_;
   Time began_at_;
   Time ends_at_;
@@ -170,8 +171,8 @@ class Bench {
   std::string line_;
 };
 
-// Asks all nodes which node is the leader. Returns the leader from the first answer, or kNoNode if
-// no node has answered within half a second. In this case, the clients find the leader themselves.
+// Asks all nodes who the leader is, and returns the first leader that is named. Returns kNoNode if
+// no node names one within half a second. The clients must then find the leader themselves.
 NodeId Bench::find_leader() const {
   net::NetMessage question;
   question.mutable_status_request();
@@ -238,9 +239,9 @@ Time Bench::due_at(uint64_t number) const {
 
 // Starts the operations that are due according to --rate. Does nothing without --rate.
 //
-// If all clients are busy, an operation waits, and this time is part of its latency. Operations
-// that are still waiting when the benchmark ends are counted and reported, because they would have
-// been among the slowest.
+// If all clients are busy, a due operation starts late, and the delay counts as latency. Some due
+// operations may not start at all before the benchmark ends. Their number is reported, because
+// leaving them out silently would make the latencies look too good.
 void Bench::begin_due(Time now) {
   if (options_.rate == 0 || load_ended_) return;
   const uint64_t due = due_count(std::min(now, ends_at_));
@@ -278,11 +279,10 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
   }
 }
 
-// Starts the next operation in each of the client's idle slots, which `load.held` lists. A slot
-// runs one operation at a time. Used only without --rate.
+// Starts a new operation in each idle slot of the client `load`. Used only without --rate.
 //
-// Slots stay idle if an earlier answer is very late, because a client may be at most 63 requests
-// ahead of its oldest unanswered one (see kSessionWindow).
+// A client may not run too far ahead of its oldest unanswered request (see kSessionWindow). So if
+// one answer is very late, the client must pause, and its idle slots stay in `load.held`.
 void Bench::begin_held(Load& load, Time now) {
   while (!load.held.empty() && load.client->has_room() && may_begin(now)) {
     const size_t slot = load.held.back();

@@ -132,9 +132,9 @@ void CtlClient::leave() {
 void CtlClient::settle() {
   const Time now = monotonic_now();
   if (now >= client_.due()) {
-    // If an attempt has timed out, close the connections that are still in their handshake.
-    // network_ then reports to client_ that the requests queued on them were never sent, and so
-    // cannot have taken effect.
+    // If a request has timed out, close the connections that are still in their handshake. Such a
+    // connection has not sent any request yet. Closing it lets client_ know for sure that the
+    // requests in its queue had no effect.
     if (now >= client_.deadline()) network_.give_up_handshakes();
     client_.wake(now);
   }
@@ -507,9 +507,9 @@ Cluster with_new_members(Cluster cluster) {
       });
       cluster.nodes.push_back(found);
     }
-    // The list of members has no addresses for the group's original nodes. But `answer` also lists
-    // the peers to which its sender is connected, with their addresses. Add those peers that are
-    // missing from `cluster`.
+    // The loop above has skipped the group's original members, because `members` has no addresses
+    // for them. But the answering node also reports the addresses of the peers that it is connected
+    // to. Add those peers to `cluster` if they are still missing.
     const auto& peers = answer.message.status().peers();
     if (members.empty() || peers.size() > static_cast<int>(kMembersMax)) continue;
     for (const net::Status::Peer& peer : peers) {

@@ -90,16 +90,16 @@ class CtlClient final : private ClientNetworkOwner {
   // Handles timeouts, reports the operations that have ended, and sends the queued requests. Must
   // be called after every iteration of the event loop.
   void settle();
-  // Returns the deadline for the next call of settle(). That call is needed even if no message
-  // arrives.
+  // Returns the time of the next timeout or retry. The caller must call settle() by then, even if
+  // no message arrives.
   Time due() const { return client_.due(); }
   size_t open_count() const { return client_.open_count(); }
   bool has_room() const { return client_.has_room(); }
   // Returns an error message with the last problem of each node, such as "node 2 at HOST:PORT:
   // disk_full; node 3 at ...". Returns an empty string if there was no problem.
   std::string troubles() const;
-  // Returns why an operation has failed. After a timeout, the last error from a node tells the user
-  // more, so it is returned instead. If there was no such error, the result is kTimedOut.
+  // Returns why an operation has failed. This is normally done.reason. But kTimedOut tells the user
+  // little, so it is replaced by the last error that a node has reported, if there is one.
   Reason reason_of(const Client::Done& done) const {
     return done.reason == Reason::kTimedOut ? last_reason_ : done.reason;
   }
@@ -119,9 +119,9 @@ class CtlClient final : private ClientNetworkOwner {
   bool is_refused_by_all() const { return network_.refusal_count() == troubles_.size(); }
   // Returns true if this client has tried to connect to every node, and all attempts have failed.
   bool has_reached_nobody() const;
-  // Checks whether the flag --peers is the reason why no node can be reached: the flag is missing,
-  // or all its host names are unknown. Returns an error message if so, and an empty string if not.
-  // Retrying does not help after this error. `has_peers` is true if the user has given --peers.
+  // Returns an error message if no node can be reached because of the flag --peers: either the user
+  // has not given the flag (`has_peers` is false), or none of its host names can be resolved.
+  // Retrying does not help after this error. In all other cases, returns an empty string.
   std::string peers_error(bool has_peers) const;
   // Returns true if more than half of the nodes have refused the handshake, and none has accepted
   // it. The remaining nodes are then too few to execute an operation.
@@ -176,8 +176,9 @@ struct NodeAnswer {
   net::NetMessage message;
   // The reason why the node has not answered. Empty if it has answered.
   std::string error;
-  // True if this node has refused the client, and no other node has accepted the client. A refusal
-  // counts only if a retry would not help, for example if the cluster name is wrong.
+  // True if node `id` has refused the connection for a lasting reason, such as a wrong cluster
+  // name. Stays false if any other node has accepted the connection, because that shows that the
+  // client's settings are right.
   bool refused = false;
   bool timed_out = false;  // the waiting has ended before there was an answer or an error
 };
@@ -192,9 +193,9 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
 // default addresses has answered.
 bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers);
 
-// Returns an error message if most nodes refuse this client and none accepts it. The message
-// contains the nodes' reasons, and should be reported as a usage error. Otherwise, returns an empty
-// string.
+// Returns an error message if most `answers` have `refused` set, and otherwise an empty string. The
+// message contains the nodes' reasons. Report it as a usage error, because the likely cause is a
+// wrong flag, such as a mistyped cluster name.
 std::string refusals(const std::vector<NodeAnswer>& answers);
 
 // How long tallyctl waits for a node when it looks up the current members of the group. Nodes

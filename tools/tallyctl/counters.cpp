@@ -77,8 +77,8 @@ class CounterWalk {
   int run();
 
  private:
-  // The list of counters is read from the cluster page by page. This is the id of the operation
-  // that reads the next page. An operation with any other id removes a counter.
+  // This class starts two kinds of operations: reading the next page of the list of counters, and
+  // removing a counter. A read always has this operation id, and removals have higher ids.
   static constexpr uint64_t kPage = 0;
 
   static ClientConfig config_of(const ClusterFlags& flags, const Cluster& cluster);
@@ -151,8 +151,9 @@ int CounterWalk::run() {
   return left_some ? kExitNotApplied : kExitDone;
 }
 
-// Sends requests to remove the counters in to_remove_, until the client has reached its limit of
-// unanswered requests. Once all removals are done, asks the cluster for the next page of counters.
+// Starts the next requests. The list of counters is processed one page at a time. First, this
+// function removes the current page's counters (to_remove_), as many at once as the client allows.
+// When all removals are done, it asks the cluster for the next page.
 void CounterWalk::start_next() {
   if (failure_) return;
   while (!to_remove_.empty() && client_.has_room()) {
@@ -166,13 +167,13 @@ void CounterWalk::start_next() {
 
 // Removes a counter by subtracting its value, because a counter with the value 0 is not stored.
 //
-// The request sets the lower and upper bound to the expected result, normally 0. If another client
-// has changed the counter in the meantime, the request is therefore refused, and that change is not
-// lost.
+// The request is conditional: its bounds `lower` and `upper` allow only the expected result. If
+// another client has changed the counter in the meantime, the request is refused, so the other
+// client's change is not lost.
 void CounterWalk::remove(Counter&& counter) {
-  // A counter is removed by adding the negative of its value. For -2^63, this takes two steps,
-  // because +2^63 does not fit into an int64_t. The first step brings the counter to -1, and
-  // on_removed() then queues the second step.
+  // Bring the counter to 0, which removes it. The value -2^63 needs two steps, because +2^63 does
+  // not fit into an int64_t. The first step brings the counter to -1, and on_removed() then queues
+  // the second step.
   const bool is_lowest = counter.value == std::numeric_limits<int64_t>::min();
   const int64_t delta = is_lowest ? std::numeric_limits<int64_t>::max() : -counter.value;
   const int64_t rest = counter.value + delta;
@@ -225,8 +226,9 @@ void CounterWalk::on_removed(const Client::Done& done) {
     }
     return;
   }
-  // A counter is removed by subtracting its value. This is rejected if another client has changed
-  // the counter in the meantime, which does not count as a failure. There are two cases:
+  // remove() subtracts the counter's value, on the condition that the value has not changed. If
+  // another client has changed it, the request is rejected in one of two ways. Neither counts as a
+  // failure:
   // - kRefused: The counter has a different value now.
   // - kRecordsFull: The counter is already gone. The subtraction would create it again, and the
   //   cluster has no room for another counter.

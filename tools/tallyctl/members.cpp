@@ -54,9 +54,9 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
 // means that there is no majority now. `silent` contains the members that do not answer.
 int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
-  // A member in `silent` did not answer before the change. It still counts as running if the change
-  // gives it a new address, or replaces it with a new node, because tallyctl has just talked to
-  // that node. In `members`, only new nodes have a directory_id other than 0.
+  // A silent member still counts as running if `members` replaces it with a new node, or gives it a
+  // new address. tallyctl contacts each new node and each new address in advance, so both are known
+  // to work. A new node is recognised by a directory_id other than 0.
   const auto is_running = [&](uint64_t id) {
     return !silent.contains(id) || members.at(id).directory_id() != 0 ||
            members.at(id).address() != silent.at(id).address();
@@ -196,9 +196,10 @@ bool Changer::ask_leader() {
   return true;
 }
 
-// Fetches the status of one node, which `text` gives as ID=HOST:PORT. Stores the node's id and
-// address in `member`. Keeps trying for a while, because the node may still be starting. If the
-// node does not answer, the error message includes `advice` on how to start it.
+// Asks one node for its status, and stores the answer in `status`. `text` names the node, in the
+// form ID=HOST:PORT. The id and the address are stored in `member`. Keeps trying for a while,
+// because the node may still be starting. If the node does not answer, the error message includes
+// `advice` on how to start it.
 Problem Changer::ask_node(const std::string& text, std::string_view advice, net::Member& member,
                           net::Status& status) const {
   Cluster only = cluster_;
@@ -239,8 +240,9 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
   member.set_directory_id(status.new_directory_id());
   const MemberMap now = members_of(leader_);
   if (member.directory_id() != 0) {
-    // The new node refuses connections from nodes that it does not know. So it must already know at
-    // least one member, from which it can then learn the others.
+    // The node is waiting to join the group. It refuses connections from nodes that it does not
+    // know, so the group can reach it only if it already knows at least one member. It then learns
+    // the other members from that one.
     const bool knows_member =
         std::any_of(status.peers().begin(), status.peers().end(),
                     [&](const auto& peer) { return now.find(peer.id()) != now.end(); });
@@ -250,8 +252,9 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
                         member.id(), member.address()),
             kExitNotApplied};
   }
-  // The node does not report that it is waiting to join. This is an error, unless it is already a
-  // member with this address, for example because the user has run this command before.
+  // At this point, the node that the user wants to add is not waiting to join. That is fine if it
+  // is already a member with this address, for example because the user has run this command
+  // before. Otherwise, it is an error.
   const auto old = now.find(member.id());
   if (old != now.end() && old->second.address() == member.address()) return {};
   return {fmt::format("node {} at {} is not waiting to be added. Start it with an empty data "
@@ -260,8 +263,8 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
           kExitNotApplied};
 }
 
-// Before the group changes a member's address, checks that the member is really running at the new
-// one. `text` names the member and the new address, as ID=HOST:PORT.
+// Checks that a member is really running at its new address, before the group starts to use that
+// address. `text` names the member and the new address, as ID=HOST:PORT.
 //
 // A mistyped address would cut the member off. If the group lost its majority as a result, it could
 // not even commit a correction.
@@ -287,8 +290,9 @@ Problem Changer::disk_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
   if (member.directory_id() == 0 || old == now.end()) return {};
-  // Report no error if the leader is already connected to the new node at this address. This means
-  // that an earlier run of this command has added the node, which may still be receiving its data.
+  // The id is already in the group, but an earlier run of this command may have added this very
+  // node. Assume so if the address is unchanged and the leader is connected to the node. Then there
+  // is no conflict: the node just has not received its data yet.
   const bool has_moved =
       !old->second.address().empty() && old->second.address() != member.address();
   if (!has_moved && is_connected(leader_, member.id())) return {};
@@ -392,9 +396,9 @@ Problem Changer::find_targets(const MembersChange& change) {
     members[change.node].set_address(change.address);
   } else {
     const bool is_new = added.directory_id() != 0;
-    // It is normally an error to replace a node that is not a member. But if the new node is
-    // already a voter, assume that the user is repeating a command that has succeeded, and allow
-    // it.
+    // The command `replace` swaps the old node `change.node` for the new node `added`. The old node
+    // must normally be a member. But if the new node is already a voter, assume that the user is
+    // repeating a command that has succeeded, and allow it.
     const bool is_done = members.contains(added.id()) && members[added.id()].votes();
     if (!is_member() && !is_done && change.node != added.id()) return unknown;
     const Problem problem = is_member() ? mistaken_node(change.node) : Problem();
@@ -598,9 +602,9 @@ std::string Changer::go_to(const MemberMap& target) {
           is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalPatience);
       if (is_final) return why;
     }
-    // Restart the timeout if the status text `why` has changed, because that shows progress. Do not
-    // restart it while waiting for a new node to catch up. The text then contains the length of the
-    // leader's log, so it changes even if that node is stuck.
+    // A change in the status text `why` shows progress, so restart the timeout. The exception is
+    // the wait for a new node to catch up (`waits`). During that wait, the text contains the length
+    // of the leader's log, so it changes even if the new node is stuck.
     if (!waits && why != progress) until = monotonic_now() + timeout_of(flags_);
     progress = why;
     sleep_for(kPollInterval);

@@ -162,8 +162,8 @@ int rebalance_command(const ClusterFlags& flags, const Cluster& cluster) {
                result.error.empty() ? "another node has won the election. Repeat the command"
                                     : result.error);
     exit = result.exit;
-    // kExitUsage is also the exit code for "permission denied", which is what it means here. Stop,
-    // because all other groups would refuse this client as well.
+    // hand_over() returns kExitUsage if this client has no permission to change the leader. The
+    // remaining groups would deny it as well, so stop.
     if (exit == kExitUsage) break;
   }
   print_result(flags, groups, moved_count, exit);

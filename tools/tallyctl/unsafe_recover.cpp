@@ -115,9 +115,9 @@ std::string Survivor::open(const std::string& directory) {
   return read_members(recovered);
 }
 
-// Reads the group's members from a snapshot into `members`. Leaves `members` unchanged if the
-// snapshot lists none. To read the snapshot, loads its `pieces` into a temporary state machine of
-// the same kind as `machine`. Returns an empty string on success, and otherwise an error message.
+// Loads the snapshot that consists of `pieces`, and copies its list of members, if it has one, into
+// `members`. `machine` only tells which kind of state machine has written the snapshot. Returns an
+// empty string on success, and otherwise an error message.
 std::string load_members(const std::vector<std::string>& pieces, const StateMachine& machine,
                          Members& members) {
   SnapshotLoader loader(machine);
@@ -135,7 +135,7 @@ std::string Survivor::read_members(const Recovered& recovered) {
   first.voters = node_file_.voters();
   members_ = first_members(first);
   if (recovered.snapshot) {
-    // The snapshot does not say whether it contains counters or labelled records, so try both.
+    // The snapshot does not say which state machine has written it, so try both built-in ones.
     const std::string error = load_members(recovered.pieces, Counters(), members_);
     if (!error.empty() && !load_members(recovered.pieces, Records(), members_).empty()) {
       return fmt::format("the snapshot cannot be loaded: {}", error);
@@ -169,8 +169,9 @@ std::string Survivor::remove_others() {
   const Member self{.id = identity_.node_id,
                     .directory_id = identity_.directory_id,
                     .address = members_.find(identity_.node_id)->address};
-  // Update the file named NODE first, and the log last. If this program is interrupted in between,
-  // the log still lists the old members, so the user can simply repeat the command.
+  // Update the log last. Once the log lists this node as the only member, this command refuses to
+  // run again. So if the program is interrupted earlier, the user can still repeat the command.
+  // Updating the node file a second time does no harm.
   std::string error = node_file_.leave_others(self, members_.all());
   if (!error.empty()) return error;
 

@@ -152,11 +152,11 @@ using Buckets = std::array<uint64_t, LatencyHistogram::kBucketCount>;
 // Remembers the answers of the nodes, and finds out what has changed since the previous ones.
 class Watch {
  public:
-  // Adds the newest answers of all nodes, and compares them with the previous ones. Returns true if
-  // the members of the group have changed.
+  // Stores the newest answers of all nodes, and compares them with the previous ones. Returns true
+  // if the members of the group have changed.
   //
-  // `asked_at` is when the nodes were asked. Rates are computed from this time, so that a slow
-  // answer does not distort them.
+  // `asked_at` is when the nodes were asked. Rates such as increments per second are based on the
+  // interval between two `asked_at` values, so that a slow answer does not distort them.
   bool add(std::vector<NodeAnswer> answers, Time asked_at);
   // Returns lines for a screen of this size.
   std::vector<Line> screen(const TerminalSize& size) const;

@@ -158,8 +158,8 @@ class HistoryInput {
   static constexpr size_t kReadBytes = size_t{1} << 18;
   static constexpr size_t kBlockBytes = size_t{1} << 18;
 
-  // Reads the next bytes of the input and returns their number. Returns 0 at the end of the input.
-  // Returns -1 and sets `error` if reading fails.
+  // Reads more of the input, and appends it to text_. Returns the number of bytes read, or 0 at the
+  // end of the input. Returns -1 and sets `error` if reading fails.
   ssize_t read_some(std::string& error) {
     const size_t old_bytes = text_.size();
     text_.resize(old_bytes + kReadBytes);

@@ -298,8 +298,8 @@ int ChildRunner::stop() {
 SeedReport ChildRunner::run(const sim::RunSpec& spec) {
   const bool is_reused = pid_ >= 0;
   const SeedReport report = run_once(spec);
-  // An earlier run may have damaged the memory of the process without failing itself. So believe a
-  // crash only if it also happens in a new process.
+  // Several runs share one child process, so an earlier run may have corrupted its memory
+  // unnoticed. If a reused process crashes, repeat the run in a new process to confirm the crash.
   return is_reused && report.oracle() == "crash" ? run_once(spec) : report;
 }
 

@@ -64,11 +64,11 @@ class ChildRunner {
   ChildRunner& operator=(const ChildRunner&) = delete;
   ~ChildRunner() { stop(); }
 
-  // Executes the run `spec`, and returns its report. Unlike run_reported(), this function does not
-  // compare the result with the one that a scenario file expects. It also writes no trace.
+  // Executes the run `spec` in the child process, and returns its report. Writes no trace. If the
+  // run comes from a scenario file, the result is not compared with what that file expects.
   sim::SeedReport run(const sim::RunSpec& spec);
-  // Ends the child process, if there is one, and returns its exit status from waitpid(). Only then
-  // does cpu_ns(RUSAGE_CHILDREN) include the time of this process.
+  // Ends the child process, if there is one, and returns its exit status from waitpid().
+  // cpu_ns(RUSAGE_CHILDREN) includes the child's CPU time only after this call.
   int stop();
 
  private:

@@ -81,9 +81,9 @@ std::string output_of(const std::vector<std::string>& arguments, std::string& ou
                      WIFEXITED(status) ? fmt::format("exit code {}", code) : "a signal");
 }
 
-// Lets `program` simulate the run, and returns the hashes that it prints. Each hash covers
-// everything that has happened in the run so far. The program prints one after every event from
-// `first` to `last`, and only occasionally outside this range.
+// Executes `program run`, and returns the hashes that it prints. Each hash covers everything that
+// has happened in the simulation so far. `first` and `last` are event numbers. The program prints a
+// hash after every event in this range, and only occasionally outside it.
 Trail trail_of(const std::string& program, const DivergeOptions& options, uint64_t first,
                uint64_t last) {
   std::vector<std::string> arguments = {std::filesystem::absolute(program).string(), "run"};

@@ -17,8 +17,8 @@ namespace tally::tools {
 struct DivergeOptions {
   std::string a;  // the path of a tallysim program or of a capsule
   std::string b;
-  // The arguments of `tallysim run` that select the run, such as --seed=4. Not used if `a` and `b`
-  // are files with saved runs instead of programs.
+  // When two tallysim programs are compared, both are started as `tallysim run` with these
+  // arguments, such as --seed=4. Not used when two saved runs are compared.
   std::vector<std::string> run_arguments;
 };
 

@@ -35,9 +35,9 @@ std::string prepare(const RunOptions& options, Loaded& loaded, sim::RunSpec& spe
   return spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
 }
 
-// Looks in `directory` for seed-N.capsule, the file in which the failed run was saved. If it
-// exists, adds to `run` a link to the file, and the commands that replay it and report on it. The
-// link is relative to `page`, the directory of the web page.
+// Looks in `directory` for seed-N.capsule, the file in which the failed run was saved. If the file
+// exists, fills in three fields of `run`: the shell commands `replay` and `report`, and a `link` to
+// the file. The link is relative to `page`, the directory of the web page.
 void add_capsule(const fs::path& directory, const fs::path& page, sim::FailedRun& run) {
   std::error_code error;
   const fs::path capsule = directory / fmt::format("seed-{}.capsule", run.seed);

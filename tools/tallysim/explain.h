@@ -13,8 +13,8 @@ namespace tally::tools {
 // by a seed, a scenario, or the file in which the run was saved. A long explanation is shortened
 // unless `all` is true.
 //
-// Returns 1 if the simulator has found a violation, even if the scenario expects one. Otherwise,
-// returns the same exit code as `tallysim run`.
+// Returns the exit code for the run's verdict: for example, 0 if the run was correct, and 1 if it
+// broke a rule. A broken rule gives 1 even in a scenario that is meant to break it.
 int explain_command(const RunOptions& options, bool all);
 
 // Repeats a run, and writes what has happened into the file `out`. `format` is "html" for a web
@@ -22,8 +22,8 @@ int explain_command(const RunOptions& options, bool all);
 // Returns 0 if the file was written, even if there was a violation.
 int report_command(const RunOptions& options, const std::string& format, const std::string& out);
 
-// Writes a web page about a sweep into the file `out`. `source` is the directory into which the
-// sweep has written its failures, or a file with the output of `tallysim sweep --json`.
+// Writes a web page about a sweep (the simulation of many seeds) into the file `out`. `source` is
+// the sweep's output directory, or a file with the output of `tallysim sweep --json`.
 int sweep_report_command(const std::string& source, const std::string& out);
 
 }  // namespace tally::tools

@@ -31,8 +31,8 @@ std::string shell_word(const std::string& text);
 // rule that was broken. Violations with the same fingerprint are assumed to have the same cause.
 std::string fingerprint(const sim::Violation& violation);
 
-// Returns the first lines of a run's output: its seed, the commit of this program, and the
-// parameters.
+// Returns the first lines of a run's output: its seed, the git commit from which this program was
+// built, and the run's parameters.
 std::string identity_text(const sim::RunSpec& spec);
 std::string identity_json(const sim::RunSpec& spec);
 

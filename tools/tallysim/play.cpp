@@ -44,13 +44,13 @@ namespace {
 
 using WallClock = std::chrono::steady_clock;
 
-// The debugger stops a run that takes longer than this.
+// `tallysim play` aborts a simulated run after this much real time (one minute).
 constexpr uint64_t kRunWallNsMax = 60'000'000'000;
 // The debugger keeps at most this many runs. Whenever the user edits a run, for example by crashing
 // a node, the result is kept as a new run. At the limit, the user must restart the debugger.
 constexpr size_t kRunCountMax = 1000;
-// How long odds() works on one request from the web page. In this time, it repeats a run with
-// different random numbers, to estimate how likely a failure is.
+// odds() estimates how likely a run is to fail, by repeating the run with different random numbers.
+// Each call of odds() keeps repeating for this much real time.
 constexpr auto kOddsTime = std::chrono::milliseconds(400);
 
 std::string json_of(const google::protobuf::Message& message) {
@@ -148,17 +148,18 @@ class Debugger {
     return {.body = output.bytes};
   }
 
-  // Returns the data for sim/page/play.js, as a JSON object with these fields:
-  // - run: the number of this run.
-  // - before: the number of the run that the user has edited to get this one, or null.
-  // - tour: true if the guided tour begins on this page.
+  // Returns the data that the web page (sim/page/play.js) needs to edit run `number`. The data is a
+  // JSON object with these fields:
+  // - run: `number`.
+  // - before: the number of the run that this run is an edited copy of, or null.
+  // - tour: true if the page should offer its tutorial for beginners.
   // - scenario: the run as a Scenario message, without its faults.
-  // - faults: the run's faults, and those that the user has switched off. Each is an array: [is
-  //   switched on, description, Fault message].
+  // - faults: the run's faults, and those that the user has switched off. Each is an array:
+  //   [is switched on, description, Fault message].
   std::string controls_json(size_t number) const {
-    // Collect the faults that the page shows, as a map from id to (is switched on, fault). The
-    // faults of this run are switched on. The user has made this run by editing earlier runs, and
-    // faults that only those runs had are shown as switched off.
+    // Collect the faults of this run and of its earlier versions, as a map from id to (is switched
+    // on, fault). If only an earlier version has a fault, the user has removed that fault since.
+    // The web page still lists it, as switched off.
     std::map<int64_t, std::pair<bool, const sim::Fault*>> faults;
     for (std::optional<size_t> run = number; run; run = runs_[*run].before) {
       for (const sim::Fault& fault : runs_[*run].spec.plan) {
@@ -204,11 +205,12 @@ class Debugger {
     return json(200, fmt::format(R"({{"run":{}}})", runs_.size() - 1));
   }
 
-  // Estimates how likely run `number` is to fail after the simulated time `at_us`. Repeats the run
-  // for kOddsTime, each time with new random numbers from `at_us` on. Returns the number of
+  // Estimates how likely run `number` is to fail. `body` is the browser's JSON request, with the
+  // fields `at_us` and `first`. The run is repeated many times, each time with new random numbers
+  // from the simulated time `at_us` on. After kOddsTime of real time, returns the number of
   // repetitions, and how many of them failed like the original.
   //
-  // To improve the estimate, the web page can ask again. It then sets `first` to the number of
+  // The browser can ask again to improve the estimate. It then sets `first` to the number of
   // repetitions so far, so that no seed is used twice.
   WebAnswer odds(size_t number, const std::string& body) const {
     simdjson::dom::parser parser;
@@ -228,8 +230,8 @@ class Debugger {
     uint64_t failed_count = 0;
     do {
       ++count;
-      // From `at_us` on, the run continues with a new seed. Adding `count`, which is at least 1,
-      // makes sure that this is never the original seed.
+      // From `at_us` on, the run continues with a new seed. `first + count` numbers the repetitions
+      // 1, 2, 3 and so on, so each one gets its own seed, and none gets the original seed.
       spec.redraw = {sim::VirtualTime(std::chrono::microseconds(at_us)), spec.seed + first + count};
       const sim::SeedReport report = runner.run(spec);
       if (report.verdict() == "violation" && sim::fingerprint(report) == failure) ++failed_count;

@@ -2,8 +2,9 @@
 // report`, but the user can also change the run, for example by crashing a node. The changed run is
 // simulated at once.
 //
-// A change does not disturb the other random choices of the run, because no random number depends
-// on earlier ones. So the new run differs only in the change and its consequences.
+// The simulator computes each random number independently, instead of taking the next one from a
+// sequence. So a change does not shift the run's other random choices, and the new run differs only
+// in the change and its consequences.
 #pragma once
 
 #include <cstdint>

@@ -85,9 +85,9 @@ bool write_plan(const std::string& path, const RunSpec& spec, const sim::Scenari
   return write_text_file(path, sim::scenario_text(scenario));
 }
 
-// Prepares a run: loads the scenario that `options` select into `loaded`, and fills in `spec` from
-// it. Prints the seed and the parameters of the run. Returns kExitOk on success, and otherwise the
-// exit code for the error.
+// Prepares a run. Reads the scenario named in `options`, stores it in `loaded`, and fills in `spec`
+// from it. Prints the seed and the parameters of the run. Returns kExitOk on success, and otherwise
+// the exit code for the error.
 int prepare(const RunOptions& options, Loaded& loaded, RunSpec& spec) {
   std::string error = load(options.scenario, loaded);
   if (!error.empty()) return usage_error(error);
@@ -121,8 +121,8 @@ int prepare(const RunOptions& options, Loaded& loaded, RunSpec& spec) {
 // Records a description of each event of a replay, so that the user can be shown the first event
 // that differs from the original run.
 //
-// Only the first Digest::kMarkCountMax events are recorded, because only these can be compared one
-// by one with the saved run.
+// A saved run contains a hash for each of its first Digest::kMarkCountMax events. Later events
+// cannot be compared one by one, so they are not recorded.
 class EventTexts {
  public:
   explicit EventTexts(RunSpec& spec) : file_(open_memstream(&text_, &size_)) {
@@ -225,8 +225,8 @@ std::string parting_text(const sim::Parting& parting, const sim::Capsule& capsul
   if (event > 1) text = fmt::format("  event {}, in both: {}\n", event - 1, events.of(event - 1));
   std::string today = events.of(event);
   if (event > result.event_count) today = "none: the run has ended";
-  // An event has no description if a failed CHECK ended the run before the simulator could write
-  // one.
+  // `today` describes the event in the current replay. It is empty if a failed CHECK ended the
+  // replay before the simulator could write the description.
   if (today.empty()) today = "the one in which a CHECK fails";
   text += fmt::format("  event {}, today:   {}\n", event, today);
   if (event > recorded) return text + "  the recorded run had ended before it\n";

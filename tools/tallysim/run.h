@@ -31,7 +31,7 @@ struct RunOptions {
   bool json = false;
 };
 
-// Returns the seed from the options. If they have none, returns the seed of the scenario, or 1.
+// Returns the seed to use. A seed in `options` wins over a seed in `scenario`. The default is 1.
 uint64_t seed_of(const RunOptions& options, const sim::Scenario& scenario);
 // Returns a title for the run: the scenario's own description if it has one, and otherwise a text
 // such as "a random run".

@@ -49,8 +49,8 @@ std::string seeds_of_commit(std::string_view text, size_t plus, SeedRange& range
         "--seeds {}: give ID+COUNT with a commit's 7 to 40 hexadecimal digits, or `commit`", text);
   }
   // Compute the first seed from a hash of the commit ID, so that different commits almost never
-  // share seeds. The first seed is 40 bits of the hash followed by 12 zero bits. It is thus below
-  // 2^52, and even the largest range ends below kSeedMax.
+  // share seeds. The shifts keep the first seed below 2^52. That is half of kSeedMax, so there is
+  // enough room for the `count` seeds that follow.
   range.first = (XXH3_64bits(id.data(), kIdDigits) >> 24) << 12;
   range.last = range.first + count - 1;
   return {};
@@ -89,12 +89,12 @@ std::string read_slurm(SlurmTask& task, bool& is_set) {
   return {};
 }
 
-// A Slurm job array divides the seeds among its tasks. Determines which part this task must run:
-// part `index` of `count`.
+// A Slurm job array divides the seeds among its tasks. This function determines that the current
+// task must run part `index` of `count`.
 //
-// Normally, `count` is the size of the array. If the user has given `count` instead, task N simply
-// runs part N. This lets the user resubmit a single task, for which Slurm reports an array of size
-// 1.
+// If `count` is 0 on entry, it is set to the size of the array. But Slurm reports a size of 1 if
+// the user resubmits a single task. So the user can also give the number of parts. It is passed in
+// as `count`, and task N then simply runs part N.
 std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& count) {
   if (count > 0) {
     index = task.id;

@@ -65,8 +65,8 @@ void on_interrupt(int) { interrupted = 1; }
     shared.running[worker].store(seed);
     sim::RunSpec spec;
     const std::string error = sim::make_run_spec(options.scenario, seed, options.assignments, spec);
-    // Each seed chooses other random parameters for its run, and these may conflict with the user's
-    // options. Only the first seed was checked for this in advance, so any later seed can still
+    // The seed determines the run's random parameters, and these may conflict with the user's
+    // options. tallysim has ruled out a conflict only for the first seed, so a later seed can still
     // cause an error here.
     if (!error.empty()) {
       SeedReport report;
@@ -261,8 +261,8 @@ class Sweep {
     return run_command_line(seed, options_.scenario_name, options_.assignments);
   }
 
-  // Prints `line`, a line of JSON, if the user has given --json. If there is an output directory,
-  // also keeps the line for the file sweep.json, which `tallysim report --sweep` reads.
+  // Outputs one line of JSON. The line is printed if the user has given --json. If there is an
+  // output directory, the line is also added to record_, which is later saved there as sweep.json.
   void tell_programs(const std::string& line) {
     if (options_.json) fmt::print("{}", line);
     if (!options_.out_directory.empty()) record_ += line;
@@ -360,16 +360,18 @@ class Sweep {
     return all;
   }
 
-  // If the sweep tests a system other than Tally, many kinds of events cannot occur at all. This
-  // function removes them from `counts`, so that they are not reported as untested.
+  // `counts` says how often each kind of event has occurred. Many kinds are specific to Tally, and
+  // cannot occur if another system is simulated. In that case, this function removes them from
+  // `counts`, so that they are not reported as untested.
   void forget_impossible(std::map<std::string, uint64_t>& counts) const {
     sim::RunSpec spec;
     sim::make_run_spec(options_.scenario, options_.first_seed, options_.assignments, spec);
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
     if (system == nullptr) return;
     std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // A "committed" event proves that the nodes report their status to the simulator. The simulator
-    // can then detect all events in kGeneralNotes, so list these even if their count is 0.
+    // The simulator detects commits and the other common Raft events (kGeneralNotes) only if the
+    // system reports the status of its nodes. If it has seen a commit, it can see all these events.
+    // So put them back into `counts`, where a 0 marks them as untested.
     if (counts.contains("committed")) {
       for (const NoteKind note : sim::kGeneralNotes) {
         counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);

@@ -16,18 +16,17 @@ namespace tally::tools {
 struct SweepOptions {
   uint64_t first_seed = 0;
   uint64_t last_seed = 0;  // the sweep includes this seed
-  // A large range of seeds can be divided into parts that are simulated separately. These are the
-  // first and last seed of the whole range, which the summary shows. first_seed and last_seed
-  // describe only the part to simulate now.
+  // A large range of seeds can be divided into parts that are simulated separately. The two fields
+  // above then describe only the current part. The two fields below describe the whole range, and
+  // are shown in the summary.
   uint64_t whole_first_seed = 0;
   uint64_t whole_last_seed = 0;
   std::string shard;  // the part of a divided sweep, such as "3/8"; empty if not divided
   unsigned jobs = 1;
   uint64_t wall_ns_max = 0;  // stop after this much real time; 0 means no limit
-  // The directory for the output files. If it is empty, no files are written. Each failed run is
-  // saved there, so that it can be repeated. The results are written to sweep.json in the same
-  // directory, or to a file such as sweep-3-8.json for part 3 of 8. The option `json` affects only
-  // what is printed, not this file.
+  // The directory for the output files, or empty to write no files. Each failed run is saved there,
+  // so that it can be repeated. The results are saved there as sweep.json, even without --json. If
+  // `shard` is set, for example to "3/8", the name is sweep-3-8.json instead.
   std::string out_directory;
   bool json = false;
   bool stop_at_first = false;  // stop at the first violation
