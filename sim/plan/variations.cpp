@@ -74,6 +74,9 @@ void change_times(VariationDrawer& drawer, Fault& fault) {
 // Copies the settings for the clients' behaviour from the random parameters `drawn` to `params`:
 // how often clients use idempotency keys, resume sessions, and so on. The number of clients and
 // their speed are not copied, because a scenario's faults may depend on them.
+//
+// No client is tied to a single node, either. The scenario may remove that node from the group, and
+// the client would then get no answers at all.
 void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params) {
   const Params::Workload& from = drawn.workload();
   Params::Workload& to = *params.mutable_workload();
@@ -87,7 +90,6 @@ void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params
   to.set_stranger_percent(from.stranger_percent());
   to.set_resumed_percent(from.resumed_percent());
   to.set_pipelined_percent(from.pipelined_percent());
-  to.set_one_node_percent(from.one_node_percent());
   to.set_no_retry_percent(from.no_retry_percent());
   to.set_unreached_percent(from.unreached_percent());
 }

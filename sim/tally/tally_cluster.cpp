@@ -18,11 +18,34 @@ TallyCluster::TallyCluster(const HostEnv& env, Workload& workload)
   }
 }
 
+// Returns true if both hosts have a node, and the network carries messages in both directions.
+bool TallyCluster::can_connect(const Host& one, const Host& other) const {
+  return &one != &other && one.has_node() && other.has_node() &&
+         !env_.network.is_cut(one.number(), other.number()) &&
+         !env_.network.is_cut(other.number(), one.number());
+}
+
+// Lets the node on `host` exchange lists of members with each running node that it can reach.
+void TallyCluster::connect_to_running_nodes(const TallyHost& host) {
+  if (host.state() != Host::State::kUp) return;
+  for (const auto& other : hosts_) {
+    if (other->state() != Host::State::kUp || !can_connect(host, *other)) continue;
+    directories_.are_connected(host, env_.queue.now(), host_at(other->number()));
+  }
+}
+
 bool TallyCluster::admit(const Host& host, const Packet& packet, VirtualTime sent_at) {
   const TallyHost& receiver = host_at(host.number());
   if (!is_client(packet.from)) {
     const TallyHost& sender = host_at(node_of(packet.from).value() - 1);
-    if (!directories_.are_connected(sender, sent_at, receiver)) return false;
+    if (!directories_.are_connected(sender, sent_at, receiver)) {
+      // One of the two nodes may just have an outdated list of members. A real node would have got
+      // a newer list from any running member, because real nodes connect even if they have nothing
+      // to send. So simulate these connections now, and check again.
+      connect_to_running_nodes(sender);
+      connect_to_running_nodes(receiver);
+      if (!directories_.are_connected(sender, sent_at, receiver)) return false;
+    }
     if (counts_for_quorum(packet.message) && !directories_.is_listed(receiver, sender))
       return false;
   }
@@ -61,10 +84,7 @@ void TallyCluster::before_new_disk(const Host& host) {
   // only from messages, and two followers may never have exchanged a message. So before this host
   // loses its disk, tell its id to every node that can reach it.
   for (const auto& other : hosts_) {
-    const bool can_connect = other.get() != &host && other->has_node() && host.has_node() &&
-                             !env_.network.is_cut(host.number(), other->number()) &&
-                             !env_.network.is_cut(other->number(), host.number());
-    if (!can_connect) continue;
+    if (!can_connect(host, *other)) continue;
     directories_.are_connected(host_at(host.number()), env_.queue.now(), host_at(other->number()));
   }
 }

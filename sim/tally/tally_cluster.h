@@ -38,6 +38,8 @@ class TallyCluster final : public Cluster {
 
  private:
   TallyHost& host_at(size_t number) const { return static_cast<TallyHost&>(*hosts_[number]); }
+  bool can_connect(const Host& one, const Host& other) const;
+  void connect_to_running_nodes(const TallyHost& host);
   std::vector<Member> next_step(const Host& leader, const Fault& fault,
                                 const std::vector<uint32_t>& targets) const;
 

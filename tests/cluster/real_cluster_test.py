@@ -257,6 +257,14 @@ class Adders:
             self.done[i] += 1
 
 
+def flip_a_bit(path, offset):
+    with open(path, "r+b") as file:
+        file.seek(offset)
+        byte = file.read(1)[0]
+        file.seek(offset)
+        file.write(bytes([byte ^ 4]))
+
+
 def test_members_change_while_the_cluster_counts():
     with Cluster(BIN, nodes=5, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
@@ -345,6 +353,29 @@ def test_a_node_that_was_down_meets_new_members():
         wait_for(lambda: "follows n4" in cluster.log(3), "node 3 follows node 4")
         cluster.kill(2)
         cluster.ctl("--timeout-ms", "15000", "inc", "hits")
+
+
+def test_a_damaged_node_meets_a_replaced_leader():
+    # While node 5 is down, node 1 is replaced by a new node, which becomes the leader. Node 5 comes
+    # back with a damaged log, so it asks nobody for votes. It must still learn from the others that
+    # the new node 1 is a member. Otherwise it would refuse its leader, and never be repaired.
+    with Cluster(BIN, nodes=5, flags=FAST) as cluster:
+        cluster.wait_leader()
+        for _ in range(5):
+            cluster.ctl("inc", "hits")
+        cluster.ctl("transfer", "2", code=None)
+        cluster.wait_equal()
+        cluster.kill(5)
+        flip_a_bit(cluster.data(5) / "wal-0000000000000001", offset=800)
+        cluster.kill(1)
+        shutil.rmtree(cluster.data(1))
+        cluster.join(1)
+        cluster.ctl("members", "replace", "1", f"1={cluster.address(1)}")
+        cluster.ctl("transfer", "1")
+        cluster.start(5)
+        wait_for(lambda: "follows n1" in cluster.log(5).partition("damaged")[2],
+                 "the damaged node 5 follows node 1")
+        cluster.wait_equal(limit=10)
 
 
 def test_a_node_catches_up_through_old_lists_of_members():
@@ -1071,11 +1102,7 @@ def test_a_damaged_node_says_so_and_is_repaired():
         for node in cluster.ids:
             cluster.kill(node)
         log = cluster.data(1) / "wal-0000000000000001"
-        with open(log, "r+b") as file:
-            file.seek(800)
-            byte = file.read(1)[0]
-            file.seek(800)
-            file.write(bytes([byte ^ 4]))
+        flip_a_bit(log, offset=800)
         dumped = cluster.ctl("log", "dump", str(log), code=1)
         expect("!!" in dumped.stdout, dumped.stdout)
 
