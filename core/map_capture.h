@@ -28,11 +28,12 @@ class MapCapture {
   MapCapture(const MapCapture&) = delete;
   MapCapture& operator=(const MapCapture&) = delete;
 
+  // Saves an element's old value, so that the snapshot still shows the map as it was at the start.
   // The owner of the map must call this function before it changes, adds or removes an element.
-  // `value` is the element's current value, or null if the element does not exist. The function
-  // saves this value for read(), unless read() is already past `key` or an older value is saved.
+  // `value` is the element's current value, or null if the element does not exist.
   void keep(KeyView key, const Value* value) {
     is_next_known_ = false;
+    // No copy is needed if read() has already passed this key, or if a copy exists already.
     const bool was_read = last_ && key <= KeyView(*last_);
     if (was_read || before_.find(key) != before_.end()) return;
     before_.emplace(key, value == nullptr ? std::nullopt : std::optional<Value>(*value));

@@ -55,11 +55,12 @@ class StateMachine {
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state
   // machine that does not override this function has no such limit.
   virtual uint64_t record_count() const { return 0; }
-  // Returns how many records `command` would add to the state. The caller uses this to enforce the
-  // limit on the number of records.
+  // Returns how many records `command` would add to the state. The caller uses this to check that
+  // the command fits into the remaining room, which is `enough` records.
   //
-  // There is still room for `enough` records. If the command certainly fits, an exact count is not
-  // needed: the function may then return any number from the true count up to `enough`.
+  // The function must never underestimate. To save work, it may overestimate, as long as the result
+  // does not exceed `enough`. For example, if `enough` is 100 and the command adds at most 3
+  // records, it may just return 3.
   // REQUIRES: command_error(command) is empty.
   virtual uint64_t added_record_count(std::string_view command, uint64_t enough) const {
     static_cast<void>(command), static_cast<void>(enough);

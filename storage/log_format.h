@@ -43,14 +43,14 @@ struct LogPosition {
 // segment's first data.
 //
 // The node always syncs the previous segment before it writes this header. So if recovery finds
-// this header, it knows that the previous segment was completely synced.
+// this header, it knows that the previous segment was durable up to `previous_end`.
 struct SegmentHeader {
   uint64_t number = 0;  // the segment's number, which is also in the file's name
   Identity identity;    // the same in all segments of a data directory
   // The position at which the data in the previous segment file ends. {0, 0} if this is the first
   // file of the log.
   LogPosition previous_end;
-  // The term and vote that the node had when it finished writing the previous segment.
+  // The newest term and vote that the log had stored before this segment began.
   HardState hard_state;
   // The last log entry before `previous_end`.
   EntryMark last;

@@ -146,13 +146,11 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   return last;
 }
 
-// A snapshot can replace the whole log. If the log must be discarded for this reason before `write`
-// is stored, returns the snapshot's last entry. Otherwise, returns nullopt.
-//
-// The log must be discarded in two cases:
-// - The caller asks for it by setting write.reset.
-// - At startup, the log did not contain the snapshot's last entry (reset_owed_).
+// Decides whether the log must be emptied before `write` is stored, because a snapshot has replaced
+// the log. If so, returns the entry after which the new log begins. Otherwise, returns nullopt.
 std::optional<EntryMark> Wal::reset_of(const StorageWrite& write) {
+  // The caller sets write.reset when a snapshot has arrived from the leader. reset_owed_ is set at
+  // startup, if the log on disk lacks the last entry that the stored snapshot covers.
   const std::optional<EntryMark> reset = write.reset ? write.reset : reset_owed_;
   reset_owed_.reset();
   return reset;

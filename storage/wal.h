@@ -38,9 +38,9 @@
 namespace tally {
 
 // Returns how many bytes are reserved at the end of each segment file, so that elections still work
-// when the disk is full. Only two kinds of write may use this space:
-// - A write without log entries, for example one that stores only a new term and vote.
-// - A write whose only entry is a no-op.
+// when the disk is full. Only two kinds of batch (see WalConfig) may use this space:
+// - A batch without log entries, for example one that stores only a new term and vote.
+// - A batch whose only entry is a no-op.
 constexpr uint64_t segment_reserve_bytes(uint64_t segment_bytes) {
   constexpr uint64_t kMost = uint64_t{64} << 10;  // enough for some hundred hard states
   return segment_bytes / 4 < kMost ? segment_bytes / 4 : kMost;

@@ -197,8 +197,9 @@ class CliTest(unittest.TestCase):
         for first in range(1, 40):
             ran = Ran("sweep", "--seeds", f"{first}..{first + 5}", "--json", "--set",
                       "raft.heartbeat_ms=60", *SMALL)
-            # Stop at the first sweep that reports a seed as undecided. This needs a range of seeds
-            # in which the first seed can run, but a later seed cannot.
+            # Try ranges of seeds until the command exits with "undecided". Not every range does:
+            # all its seeds may be fine, or its very first seed may be unusable, which is a usage
+            # error instead.
             if ran.code == UNDECIDED:
                 break
         self.assertEqual(ran.code, UNDECIDED, ran.err)

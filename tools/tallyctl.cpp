@@ -148,8 +148,8 @@ void warn_of_age(const Client::Done& done, NodeId node) {
 // Prints the outcome of an operation, and returns the exit code. The counter's value goes to
 // stdout, and errors go to stderr. With --json, stdout always gets a JSON object instead.
 //
-// `inc` contains the flags of an increment, and is null for `get`. `refused` is true if the cluster
-// does not let this client connect, which is reported as a usage error.
+// `inc` contains the flags of an increment, and is null for `get`. `refused` is true if most nodes
+// have refused this client and none has accepted it. This is reported as a usage error.
 int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
          const IncFlags* inc, bool refused) {
   const Reason reason = client.reason_of(done);
@@ -322,8 +322,9 @@ int tell_reply(const ClusterFlags& flags, const CtlClient& client, const Client:
   return kExitRejected;
 }
 
-// Shows the result of an operation to the user, and returns the exit code. `refused` is true if the
-// cluster does not let this client connect, for example because the cluster name is wrong.
+// Shows the result of an operation to the user, and returns the exit code. `refused` is true if
+// most nodes have refused this client and none has accepted it, for example because the cluster
+// name is wrong.
 using Show = std::function<int(const CtlClient& client, const Client::Done& done, bool refused)>;
 
 // Executes one operation, waits until its outcome is known, calls `show`, and returns the exit

@@ -263,9 +263,8 @@ class Proxy {
         if (link.listener != nullptr) continue;
         // The proxy has closed this port because the target node was down. Check every
         // kProbeInterval whether to reopen the port. Reopen it if the target is back, or if the
-        // mode is now kCut or kHole, because these modes accept connections without needing the
-        // target. If listen() fails because another program is using the port, the next check tries
-        // again.
+        // mode is now kCut or kHole, because these modes forward no data to the target. If listen()
+        // fails because another program is using the port, the next check tries again.
         if (now >= probe_at_ && (link.mode != Mode::kPass || !refuses(link.target))) listen(link);
         deadline = std::min(deadline, now + kProbeInterval);
       }

@@ -137,16 +137,17 @@ bool Client::is_last_attempt(const Request& request, const ClientResponse& respo
   // kUnknown with kBadRequest. Another attempt would fail in the same way.
   if (response.outcome == Outcome::kUnknown && response.reason == Reason::kBadRequest) return true;
   const bool keys_full = response.reason == Reason::kKeysFull;
-  // No attempt so far can have been applied. The client then gives up in only two cases:
+  // If the command has certainly not been applied, give up in only two cases:
   // - ClientConfig::retry is off.
   // - The cluster has no room to store the request's idempotency key. This can last for days, so
   //   retrying would not help.
   if (!request.maybe_applied) return !config_.retry || keys_full;
-  // An earlier attempt may have been applied, so the client normally retries to learn the outcome.
+  // An earlier attempt may have been applied. Keep retrying to find out, unless `response` proves
+  // that none was.
   //
-  // The exception: the state machine has refused the newest attempt, because it had no room for a
-  // new idempotency key. So the request's key was not stored yet. Applying the command always
-  // stores its key, so no earlier attempt was applied, and the client can give up.
+  // kKeysFull is such a proof: an applied attempt would have stored the idempotency key, and a
+  // stored key is never refused for lack of room. But a follower may be out of date, so trust the
+  // refusal only if the request went through the log (`response.index` is not 0).
   return keys_full && response.index != LogIndex(0);
 }
 

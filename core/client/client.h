@@ -276,9 +276,9 @@ class Client {
   // The session that the client has opened automatically in order to send commands.
   // `session_.number` is 0 while no such session is open.
   SessionId session_;
-  // When the session was last used (see session_idle_max). Whenever a request is answered, this
-  // time advances to the moment at which the request was first sent. The nodes received the request
-  // after that moment, so the session never looks less idle here than it does to them.
+  // When the session was last used. The client closes an idle session before the nodes let it
+  // expire (see session_idle_max). This is the time at which an answered request was first sent.
+  // The nodes received it later, so the session never looks less idle here than it does to them.
   Time session_used_at_;
   // The next unused sequence number of the session.
   uint64_t next_sequence_ = 1;

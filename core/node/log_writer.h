@@ -39,12 +39,13 @@ class LogWriter {
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_number() const { return durable_number_; }
-  // Returns the time at which persist() must be called to add an empty write to an idle log.
-  // Returns kNever if no empty write is needed.
+  // When the log becomes idle, the node "seals" it: it adds an empty write as proof that the
+  // previous write was completed. Returns when persist() must be called to do this, or kNever if no
+  // seal is needed.
   //
-  // After a restart, broken data at the end of the log looks like a write that a crash has
-  // interrupted, which is harmless. But a write begins only after the previous one is complete. So
-  // if an empty write follows the broken data, the node knows that the disk has damaged the data.
+  // The seal matters if the node restarts and finds its last entries corrupt. Without a seal, this
+  // looks like a harmless write that a crash has interrupted. But a write begins only after the
+  // previous one is complete. So with a seal, the node knows that the disk has damaged the entries.
   Time seal_due_at() const;
 
  private:
@@ -57,8 +58,8 @@ class LogWriter {
     // The storage has failed. This phase never ends.
     kFailed,
   };
-  // A message that reveals this node's term or vote, and so must wait until these are on disk. Raft
-  // numbers its write requests, and `number` says which request must be on disk first.
+  // A message that depends on this node's term or vote, and so must wait until these are on disk.
+  // Raft numbers its write requests, and `number` says which request must be on disk first.
   struct SendAfter {
     uint64_t number;
     Envelope envelope;

@@ -13,9 +13,10 @@ namespace {
 // bytes together, the entry is full, and the next command begins a new one.
 constexpr size_t kEntryBytes = 16 << 10;
 
-// On a read, a node checks with the leader that its state is up to date. If no read arrives for
-// this many election timeouts, the node checks anyway. If it later loses the leader, it can tell
-// clients "my state was up to date at the last check" (see ask_for_read_index()).
+// A node that cannot reach the leader may answer a read with stale data, if the client allows it.
+// It then tells the client how old the data may be: the time since the leader last confirmed that
+// it was up to date. To keep this time short, a node asks for a confirmation after this many
+// election timeouts without a read (see ask_for_read_index()).
 constexpr int kUpToDateTimeouts = 10;
 
 // After this many election timeouts without a leader, a node refuses requests with the reason
@@ -245,9 +246,10 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   }
   ClientResponse relayed = response;
   relayed.request_id = forward->request_id;
-  // The network can deliver a forwarded request twice, and the leader may refuse one copy but
-  // execute the other. So if the leader's refusal may hold for only one copy, tell the client that
-  // the outcome is unknown. For example, the session may have expired between the two copies.
+  // A refusal does not always mean that the command was not executed, because the network can
+  // deliver a forwarded request twice. For example, the leader executes the first copy, the session
+  // expires, and the leader refuses the second copy. If something like this may have happened, tell
+  // the client that the outcome is unknown.
   const bool of_this_copy =
       relayed.outcome == Outcome::kNotApplied ||
       (relayed.outcome == Outcome::kRejected && refuses_one_copy(relayed.reason));

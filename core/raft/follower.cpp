@@ -200,14 +200,14 @@ void Raft::leave_new_entries(NodeId from, AppendRequest& request) {
   request.entries.erase(first, request.entries.end());
 }
 
-// Appends the entries of `request` to the log, and returns true if the log has changed.
-//
-// Entries that the log already has are skipped. Replacing an entry means truncating the log at its
-// index. That would also delete all later entries, which this node may already have acknowledged.
+// Appends the entries of `request` to the log, and returns true if the log has changed. If an
+// existing entry conflicts with a new one, the existing entry and all later ones are deleted.
 bool Raft::append_entries(AppendRequest& request) {
   bool changed = false;
   for (Entry& entry : request.entries) {
     if (entry.index <= log_.last_index()) {
+      // Skip an entry that the log already has. Replacing it would delete all later entries, which
+      // this node may already have acknowledged.
       if (log_.term_at(entry.index) == entry.term) continue;
       CHECK(entry.index > commit_index_);  // is_possible() has made sure of this
       note(NoteKind::log_truncated, kNoNode, entry.index.value(),
@@ -305,8 +305,8 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // If this node is repairing its damaged log, stores `request.repair_index`. With this index, the
 // leader says how far the log must be restored.
 //
-// Each repair has an id (repair_). A delayed request with the id of an earlier repair is ignored.
-// The node may have lost more entries since then, so the old index could be too low.
+// Each repair has an id (repair_). If a delayed request has the id of an earlier repair, its index
+// is ignored. The node may have lost more entries since then, so that index could be too low.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {

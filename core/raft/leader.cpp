@@ -228,9 +228,9 @@ void Raft::maybe_end_change() {
 
 // Updates the list of followers, so that it contains all current members except this node.
 //
-// `loss_known_at` applies to newly added followers: the leader ignores their answers to messages
-// that it sent before this time. For example, node 3 loses its data, and is removed and then added
-// again. A late answer from the old node 3 must not count, because the new one lacks those entries.
+// A new follower may have the same id as a removed node that has lost its data. Late answers from
+// the removed node must not count, because the new follower lacks the entries that they
+// acknowledge. So new followers' answers count only for messages sent at `loss_known_at` or later.
 void Raft::update_followers(Time loss_known_at) {
   std::erase_if(leading_->followers,
                 [&](const Progress& each) { return members().find(each.id) == nullptr; });
@@ -443,18 +443,15 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
   progress.next_index = std::min(held, log_.last_index()) + 1;
 }
 
-// Sets repair_index for each follower with a damaged log. The follower must copy the leader's log
-// up to this index.
+// Decides how far each follower with a damaged log must copy the leader's log (repair_index).
 //
-// The index must cover all committed entries. A leader that has been replaced may not know them
-// all, so a quorum must first confirm that this node still leads.
-//
-// If the follower has also forgotten its vote, it may have voted for a candidate that is still
-// collecting votes. Any voter could be that candidate, so all other voters must then confirm that
-// they follow this leader (see round_confirmed_by_all_except()).
+// The follower must get all committed entries back. So the decision waits until a quorum has
+// confirmed that this node still leads. Otherwise, a newer leader might have committed more.
 void Raft::confirm_repairs() {
   for (Progress& progress : leading_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
+    // A follower that has forgotten its vote could vote twice in an election that is still open. So
+    // wait until all other voters follow this leader: then none of them is still a candidate.
     const uint64_t confirmed =
         progress.votes_lost ? round_confirmed_by_all_except(progress) : round_confirmed();
     if (progress.repair_round > confirmed) continue;
@@ -810,10 +807,8 @@ std::vector<Raft::Follower> Raft::followers() const {
 // Reports to the caller of step() which waiting reads may now be answered. A read normally waits
 // until a quorum has confirmed that this node still leads. It need not wait while the leader has a
 // lease, during which no other leader can commit.
-//
-// This function also handles followers with a damaged log. They must restore all committed entries,
-// and only a confirmed leader can be sure that it knows them all (see confirm_repairs()).
 void Raft::confirm_reads() {
+  // Like reads, repairs of damaged logs wait for confirmation that this node still leads.
   confirm_repairs();
   std::deque<Leadership::PendingRead>& reads = leading_->pending_reads;
   if (reads.empty()) return;

@@ -93,11 +93,12 @@ struct Leadership {
     Time loss_known_at = Time::min();
     // If the follower's log is damaged, the leader tells it how many entries to fetch again. But
     // first, the leader checks that it still leads, by sending a numbered round of heartbeats (see
-    // read_round). This field holds that number. The check passes when a quorum has answered.
+    // read_round). This field holds that number. The check passes when a quorum has answered. If
+    // votes_lost is true, all other voters must answer.
     uint64_t repair_round = 0;
-    // A follower with a damaged log must fetch the leader's entries up to this index. The index is
-    // provisional: a newer leader may exist and may have committed more entries. Once a quorum has
-    // confirmed that this node still leads, the index is copied to repair_index and sent.
+    // The value that the leader plans to use for repair_index (below). The leader first checks that
+    // it still leads. Otherwise, a newer leader might have committed entries beyond this index, and
+    // the follower's repair would miss them.
     LogIndex repair_asked;
     // If the follower's log is damaged, the leader sends it the lost entries again. This repair is
     // complete when the follower's log is durable up to this index. The index is 0 until the leader

@@ -60,12 +60,14 @@ class MemberLists {
   // Returns true if the node `id` with the data directory `directory_id` is a member, according to
   // this node's own list or to a newer list that another node has reported.
   bool contains(NodeId id, uint64_t directory_id) const;
-  // Returns true if the node `id` is the same node as the member `id` in own(). It may not be,
-  // because a lost node can be replaced by a new node with the same id. So the function compares
-  // `directory_id` with the member's directory id, which is unique (see core/raft/replaced.h).
+  // Tells a member apart from another node with the same `id`: a lost node and its replacement can
+  // share an id (see core/raft/replaced.h). Returns true if the given node is the one that this
+  // node's own list of members refers to.
   //
-  // For the group's original members, own() has no directory id to compare. In that case, returns
-  // true unless `was_added` says that the node joined the group later.
+  // Nodes are told apart by `directory_id`, the random id of their data directory. The list lacks
+  // this id for the group's original members. A node matches such a member if `was_added` is false,
+  // which means that the node did not join later. If the list does not contain `id` at all, the
+  // result is also `!was_added`.
   bool is_listed(NodeId id, uint64_t directory_id, bool was_added) const;
 
  private:

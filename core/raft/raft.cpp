@@ -154,10 +154,11 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);
   }
-  // Handle proposals after on_time(). If the leader's clock has jumped forward or its process was
-  // paused, no follower seems to have answered lately, so on_time() makes it step down. Otherwise,
-  // the leader would give the new entries timestamps far in the future. Sessions expire by these
-  // timestamps, so they would expire too early.
+  // Handle proposals after on_time(), so that a large clock jump does not make client sessions
+  // expire early. Sessions expire by the timestamps of log entries. If the leader's clock jumps far
+  // forward (or its process was paused), its followers seem to have been silent for a long time. So
+  // on_time() makes the leader step down before it can give a proposal a timestamp far in the
+  // future.
   for (Input& input : inputs) {
     if (auto* propose = std::get_if<Propose>(&input)) on_propose(*propose);
   }

@@ -230,7 +230,8 @@ struct Output {
     // index on.
     LogIndex first_index = {};
     // True if this node's log was damaged, and is now whole again. The caller must record this fact
-    // on disk. Until the record is durable, the node neither votes nor acknowledges entries.
+    // on disk. Until the record is durable, the node does not vote, and its acknowledgements do not
+    // count towards a quorum.
     bool whole = false;
 
     bool empty() const { return !hard_state && !reset && !whole && first_index == LogIndex(0); }
@@ -408,12 +409,13 @@ class Raft {
   // have a full disk. A command that is proposed now would have to wait for free space. Reads still
   // work. So do no-op entries, because the storage reserves space for them.
   bool lacks_room() const;
-  // Returns the index up to which the follower `from` must apply the log before answering a read.
-  // `its_term` is the term in the follower's request.
+  // A shortcut that lets the follower `from` answer a read without waiting for a round of
+  // heartbeats. Returns the index up to which the follower must first apply the log. Returns 0 if
+  // the shortcut is not possible. The caller must then pass a ReadRequest to step() instead.
   //
-  // If that term is current, the request itself confirms that this node still leads. So if the two
-  // nodes are a quorum, no heartbeats are needed. Returns 0 if the index cannot be given at once.
-  // The caller must then pass a ReadRequest to step() instead.
+  // Heartbeats would prove that a quorum is still in this leader's term. The request proves the
+  // same for `from`, if its term, `its_term`, is the leader's term. That is enough only if these
+  // two nodes are a quorum, as in a group of three voters.
   LogIndex read_index_for(NodeId from, Term its_term) const;
   // Returns the highest index that the logs of a quorum have reached. On a follower, only synced
   // entries count. On the leader, all entries count, synced or not.

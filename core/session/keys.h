@@ -77,14 +77,14 @@ class Keys {
     Origin origin;
     Remembered remembered;
   };
-  // Each client address may store only a limited number of idempotency keys. This struct identifies
-  // one such quota. An address has two: one for commands, and one for the question "was my command
-  // executed?". So a client that has used up the first can still ask.
+  // Identifies a quota that limits how many idempotency keys one client address may store.
   //
-  // A question can store a key, too: after answering "no", the nodes keep the key, so that they can
-  // refuse the command if it arrives late.
+  // Each address has one quota for commands, and another for asking "was my command executed?". So
+  // a client that may send no more commands can still ask.
   struct Share {
     Origin origin;
+    // True for the second quota. Asking needs a quota because the answer "no" stores the key: the
+    // nodes must refuse the command if it still arrives.
     bool is_question = false;
     auto operator<=>(const Share&) const = default;
   };

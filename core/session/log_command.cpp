@@ -32,10 +32,10 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
     command.origin = once->origin;
     command.origin_key_count_max = limits.origin_key_count_max;
     if (once->command.empty()) {
-      // An empty command is a question: "was my command with this idempotency key executed?" If the
-      // answer is no, the nodes store the key, so that they can refuse the command if it arrives
-      // late. Clients rarely get this answer. So each client address may store only a twentieth as
-      // many keys for questions as for commands.
+      // The client sends no command, and only asks: "was my earlier command executed?" Such
+      // questions have their own quota of idempotency keys per client address. A small quota is
+      // enough, because a question stores a key only in the rare case that the answer is no. (The
+      // nodes then need the key to refuse the command if it still arrives.)
       command.origin_key_count_max = limits.origin_key_count_max / 20 + 1;
     } else {
       command.key_count_max = usable_keys(limits.key_count_max);

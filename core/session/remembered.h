@@ -38,10 +38,8 @@ struct Remembered {
   // Answers a repeated request: copies the stored answer to `out`, and marks it as a duplicate.
   //
   // `command` must be the same as the first time, or empty if the client only asks for the result.
-  // Any other command is rejected with the reason kOtherCommand.
-  //
-  // Exception: a client may have asked for the result before its command arrived. The client was
-  // then told kNeverApplied. All later requests get this answer too, whatever their command is.
+  // Any other command is rejected with the reason kOtherCommand. Exception: if the stored answer is
+  // kNeverApplied, there is no first command to compare with, so any `command` gets that answer.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

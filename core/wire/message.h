@@ -154,7 +154,7 @@ enum class Outcome : uint8_t {
   kOk = 0,
   // This attempt was not applied and never will be. The client can safely try again.
   kNotApplied = 1,
-  // The request may have been applied, or may still be applied later. The client can safely repeat
+  // This attempt may have been applied, or may still be applied later. The client can safely repeat
   // a command if it uses the same session and sequence number, because the nodes then execute the
   // command only once.
   kUnknown = 2,
@@ -181,9 +181,9 @@ enum class Reason : uint8_t {
   // The node has given up on the request after NodeConfig::request_timeout. The client gets
   // Outcome::kNotApplied for a read, and Outcome::kUnknown for a write.
   kTimedOut = 3,
-  // The leader lost its leadership while the request was waiting. The client gets
-  // Outcome::kNotApplied for a read. It gets Outcome::kUnknown for a write, because the write may
-  // still be committed.
+  // While the request was waiting, the leader changed, or the node lost contact with it. The client
+  // gets Outcome::kNotApplied for a read. It gets Outcome::kUnknown for a write, because the write
+  // may still be committed.
   kLeadershipLost = 4,
   // The session does not exist or has expired. The client gets Outcome::kRejected. But if the
   // client has sent the same request before, that earlier attempt may have been executed.
@@ -220,8 +220,8 @@ enum class Reason : uint8_t {
   // The command has a new idempotency key, but the nodes have no room to store another key.
   // Outcome: kNotApplied.
   kKeysFull = 18,
-  // The command would add data items, such as counters, to the state machine, but their number has
-  // reached the limit NodeConfig::record_count_max. The client gets Outcome::kRejected.
+  // The command would add records, such as counters, to the state machine, and their number would
+  // then exceed NodeConfig::record_count_max. The client gets Outcome::kRejected.
   kRecordsFull = 19,
   // The node has been without a leader for longer than an election takes. Probably a majority of
   // the voters is down, or this node cannot reach them. Outcome: kNotApplied.
@@ -323,9 +323,9 @@ struct Token {
 // that lacks recent writes. ClientResponse::age then says how far out of date the answer may be.
 struct QueryRequest {
   std::string query;
-  // The term and index of a log entry, which the client takes from an earlier answer. A node must
-  // have applied at least this entry before it answers the query. It then answers at once, even if
-  // newer entries exist. If the index is 0, this field is ignored.
+  // The term and index of a log entry, which the client takes from an earlier answer. The answer
+  // must include this entry. A node that has already applied it answers at once, even if newer
+  // entries exist. If the index is 0, this field is ignored.
   Token at_least = {};
   // True: if the node cannot confirm that it has the newest data, it may answer anyway, with data
   // that may be out of date.
@@ -341,10 +341,10 @@ struct QueryRequest {
 // end, sends it to its own node. After the answer, the program must wait until the node has applied
 // the log up to the read index.
 struct ReadIndexRequest {
-  // The current term of the follower that sends this request. A node never votes in a term above
-  // its current one. So a leader of the same term knows that this follower has not helped to elect
-  // a newer leader. The follower sends 0 if its term is not on disk yet, or if its log is damaged:
-  // it may then have forgotten a later term.
+  // The follower's current term, as a promise that the follower has not voted in any later term.
+  // This helps the leader to confirm that no newer leader has been elected. The follower sends 0 if
+  // it cannot promise this: its term is not on disk yet, or its log is damaged and it may have
+  // forgotten a later term.
   Term term = {};
 };
 

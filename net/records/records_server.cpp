@@ -119,9 +119,9 @@ int record_request_of(const HttpRequest& http, std::string& text) {
         "all records of the table";
     return 400;
   }
-  // Refuse spaces, braces and '@' in the values taken from the URL. The code below joins these
-  // values into a command such as "put hosts web-1@12", in which those characters act as
-  // separators.
+  // Refuse spaces, braces and '@' in the table, the ID and all parameters except the selector. The
+  // code below joins these values into a command such as "put hosts web-1@12", in which those
+  // characters act as separators.
   const std::string& selector = options["selector"];
   for (const std::string& word :
        {table, id, options["version"], options["limit"], options["next"]}) {

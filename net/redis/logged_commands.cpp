@@ -184,9 +184,9 @@ void RedisServer::on_bundle_done(Connection& connection, const Client::Done& don
   connection.bundle_sent = false;
   if (connection.fd >= 0) {
     mark_dirty(connection);
-    // Treat kRefused like a success, because `done.reply` has the usual format in both cases. The
-    // state machine reports kRefused only if a bundle's sole operation is an increment that would
-    // overflow. put_replies() finds the overflow in `done.reply`, and gives the client an error.
+    // If the state machine has replied, pass its replies on to the client. It has also replied in
+    // the case of kRefused, which means that the bundle's only operation was an increment that
+    // would overflow. put_replies() turns that reply into a Redis error.
     if (done.outcome == Outcome::kOk || done.reason == Reason::kRefused) {
       counts_.errors += bundle.put_replies(done.reply, connection.resp3, connection.out);
     } else {

@@ -122,8 +122,9 @@ struct RedisCounts {
 class RedisServer final : public FrontEnd {
  public:
   // Each request to the node carries a number that identifies its sender, called an endpoint. The
-  // Redis server uses kFirstEndpoint and all higher numbers. The node must answer requests from
-  // these endpoints by calling on_response().
+  // Redis server uses the numbers from kFirstEndpoint up to just below
+  // RecordsServer::kFirstEndpoint. The node must answer requests from these endpoints by calling
+  // on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{1} << 63};
 
   // `loop` and `owner` must outlive the server.
@@ -213,9 +214,9 @@ class RedisServer final : public FrontEnd {
     // is set. Failing MULTI instead would not help: the commands after it would run at once,
     // outside any transaction.
     bool relies_on_watch = false;
-    // Identifies the session that ensures that this connection's unfinished commands are executed
-    // only once. The value is an index into the server's pool of sessions, whose elements are
-    // called members (net/redis/session_pool.h). Valid only while is_busy() is true.
+    // The session that this connection's unfinished commands use, as an index into the server's
+    // pool of sessions (net/redis/session_pool.h). The session keeps a retried command from being
+    // executed twice. Valid only while is_busy() is true.
     uint32_t member = 0;
     // The number of the command in `slots[0]`. Commands are numbered consecutively, and each answer
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].

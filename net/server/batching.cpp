@@ -19,7 +19,7 @@ constexpr size_t kAnsweredMax = 24;
 // the leader waits only occasionally (see kSkippedMax).
 constexpr uint64_t kMissedMax = 8;
 // If waiting for a larger batch has repeatedly been useless, the leader mostly stops doing so. It
-// still waits once every kSkippedMax commits, to find out whether waiting helps again.
+// still waits at one in every kSkippedMax opportunities, to find out whether waiting helps again.
 constexpr uint64_t kSkippedMax = 64;
 
 }  // namespace

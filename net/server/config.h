@@ -77,10 +77,10 @@ struct ServerOptions : NodeLimits {
   // A node with a higher priority takes over leadership from a node with a lower priority, as soon
   // as its log has caught up with the log of the leader.
   uint64_t priority = 1;
-  // Lets the leader answer reads faster, without asking its followers. If `lease` is 1 s, the
-  // leader may do so for 0.5 s after appending an entry, once the entry is committed. The other
-  // half is a safety margin for inexact clocks. If a clock is badly wrong, reads may return old
-  // values. 0: the leader always asks. See RaftConfig::lease.
+  // Speeds up reads: the leader answers them without asking its followers, as long as its newest
+  // committed entry is less than `lease` / 2 old. The other half of `lease` is a safety margin for
+  // inexact clocks. If a clock is badly wrong, reads may return old values. 0: the leader always
+  // asks. See RaftConfig::lease.
   Duration lease = Duration(0);
   // The maximum number of sessions that clients from one IP address can open at this node. The
   // default keeps one address from using up all 100,000 sessions of the cluster, even in a large

@@ -27,15 +27,17 @@ constexpr Duration kTellProgress = std::chrono::seconds(1);
 // saves its own count and its peers' counts in the data directory's file "NODE". If a log later has
 // fewer batches than were saved, it has lost entries.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// Backups are often made while a node is stopped, and only up-to-date write counts reveal that a
-// log comes from an old backup. So when a peer stops or starts, this node saves the write counts of
-// all logs early, after this delay. The delay gives a restarted peer time to report its count.
+// How soon after a peer stops or starts this node saves how many writes each log has. The wait
+// gives a restarted peer time to report its number.
+//
+// People often back up a node while it is stopped. If that backup is restored later, the saved
+// number can reveal that the log is too short.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
-// If the leader can commit with its faster followers alone, it may delay new entries for a slower
-// follower by up to this time. That follower then gets many entries at once, and syncs less often.
-// The delay must be short: if a faster follower fails, commits suddenly depend on the slower one.
+// If the leader does not need a follower for a quorum, it may delay new entries for it by up to
+// this time. That follower then gets many entries at once, and syncs less often. The delay must be
+// short: if another follower fails, commits suddenly depend on the delayed one.
 constexpr Duration kDeferral = std::chrono::milliseconds(5);
 // The maximum number of connections to the HTTP port on which clients read and write records. This
 // many connections need at most about 200 MB for requests and answers.
@@ -370,9 +372,9 @@ Time HostedGroup::deadline(bool hears_clients) const {
 void HostedGroup::begin_turn(Time at, bool had_events) {
   if (disk_->has_news()) disk_->deliver();
   if (at >= transport_->deadline()) transport_->on_time(at);
-  // Call step() only if the node may have something to do. Most incoming messages announce this by
-  // setting `has_news_`. Redis and HTTP requests do not, so any socket event could be such a
-  // request. A group with a Redis or HTTP server therefore calls step() after every event.
+  // Call step() only if the node may have something to do. `has_news_` is set when a message
+  // arrives, but not when a Redis or HTTP request does. So a group with a Redis or HTTP server
+  // (`front_ends_`) calls step() after every socket event, in order not to miss a request.
   has_stepped_ = has_news_ || disk_->delivered_count() != seen_disk_count_ ||
                  (had_events && !front_ends_.empty()) ||
                  at >= std::min({node_deadline_, front_end_deadline(), batching_.keeps_until()});
@@ -679,9 +681,9 @@ void HostedGroup::hand_over() {
   if (!started_) return;
   has_news_ = true;
   handing_over_ = node_->raft().is_leader() && node_->raft().members().voter_count() > 1;
-  // A leader hands leadership over to any node with a higher priority. This node is about to stop,
-  // so it takes the lowest priority. Otherwise, the next leader might hand leadership straight
-  // back.
+  // A leader hands leadership over to a voter that has a higher priority and has caught up. This
+  // node is about to stop, so it takes the lowest priority. Otherwise, the next leader might hand
+  // leadership straight back.
   node_->set_priority(0);
   if (handing_over_) node_->request_transfer(kNoNode);
 }
@@ -728,9 +730,9 @@ void HostedGroup::on_status_request(net::Status& status) {
     out.clear_directory_id();
   }
   status.set_changing_members(raft.is_changing_members());
-  // The command that adds a node to the group needs the node's directory id, so report the id while
-  // this node waits to be added. Just after a restart, has_joined() can be false even if the node
-  // was added long ago. So also check the list of members that node_file_ keeps on disk.
+  // While this node waits to be added to the group, report the random id of its data directory. The
+  // operator needs this id to add the node. Just after a restart, has_joined() can be false even if
+  // the node was added long ago. So also check waits(), which survives restarts.
   if (!raft.has_joined() && node_file_.waits()) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());

@@ -38,10 +38,10 @@ constexpr std::string_view kRemedy =
 // The size of the signatures that prove_batch() creates. A signature is the first half of an
 // HMAC-SHA256. These 128 bits are enough to prevent guessing.
 constexpr size_t kProofBytes = 16;
-// To detect lost entries, a starting node asks its peers how many writes its log once had. It
-// normally believes only a count that it has signed itself. But data directories from older
-// releases have no signing key. The node then believes any count up to its own count plus this
-// constant. No real log grows that much.
+// A limit for rejecting absurd claims. To detect lost entries, a node asks its peers how many
+// writes its log once had. If its file came from an older release and had no signing key, it cannot
+// verify their answers (see is_proven()). It then ignores an answer that exceeds its own count by
+// more than this. No real log grows that much.
 constexpr uint64_t kUnprovenBatchesMax = uint64_t{1} << 48;
 
 // Returns a new secret key for the file.
@@ -326,9 +326,9 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
 std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
-  // Also add the other nodes in `members` to the `left_behind` list, so that this node will refuse
-  // them. The loop above may have missed a new member: `members` comes from the log and includes
-  // uncommitted changes, but this file records only committed ones.
+  // This node becomes the only member of its group, and must refuse all former members from now on
+  // (the `left_behind` list). The loop above misses a node whose addition is not committed yet.
+  // `members` comes from the log, so it includes such a node.
   for (const Member& member : members) {
     const bool is_other = member.id != self.id && member.directory_id != 0;
     if (is_other) content.add_left_behind(member.directory_id);

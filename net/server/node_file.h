@@ -104,16 +104,16 @@ class NodeFile {
   // The first nonzero number is saved to disk at once, so that a lost log cannot be mistaken for a
   // log that was never written. Later numbers stay in memory until store_batches() is called.
   std::string see_batch(uint64_t batch);
-  // A peer's last report of how many writes (batches) its log has. When the peer reconnects, this
-  // node sends the report back. If the peer's log now has fewer writes than `number`, it has lost
-  // entries. `proof` is the peer's own signature for `number`, so that nobody can fake such a loss.
+  // How many writes (batches) a peer's log has, according to the peer's last report. This node
+  // remembers the number for the peer, so that the peer can later notice if its log has shrunk. The
+  // peer signs the number (`proof`), so that nobody can fool it with a made-up one.
   struct PeerBatch {
     uint64_t number = 0;  // 0: no number is known
     std::string proof;
   };
-  // Returns the last report from the peer whose data directory has the id `directory_id`. This node
-  // sends the report back when the peer reconnects, so that the peer can check for lost log
-  // entries.
+  // Returns how many writes a peer's log had at its last report. `directory_id` is the id of that
+  // peer's data directory. This node tells the peer the number when it reconnects. If the peer's
+  // log now has fewer writes, the peer knows that it has lost entries.
   PeerBatch peer_batch(uint64_t directory_id) const;
   // Remembers `batch`, a peer's newest report on the number of writes to its log. `directory_id` is
   // the id of that peer's data directory. Does nothing if no known peer has this id.
@@ -132,12 +132,11 @@ class NodeFile {
   // has lost entries. The signature proves that the peer has not made the number up.
   // REQUIRES: exists()
   std::string prove_batch(uint64_t batch) const;
-  // Returns true if `proof` is this node's own signature for the number `batch` (see
-  // prove_batch()). Peers use this number to remind this node how many writes its log once had. A
-  // valid signature shows that the peer has not made the number up.
+  // Returns true if this node can believe a peer that says "your log once had `batch` writes". The
+  // peer must show `proof`, the signature that this node gave it earlier (see prove_batch()).
   //
-  // If this node has only just created its signing key (`new_key_`), peers have no valid signatures
-  // yet. Every number is then accepted, unless it is higher than any real log could reach.
+  // If the loaded file had no signing key (`new_key_`), peers may have no valid proof. Until the
+  // next restart, the node then believes any number that is not absurdly high.
   // REQUIRES: exists()
   bool is_proven(uint64_t batch, std::string_view proof) const;
 
@@ -154,12 +153,12 @@ class NodeFile {
   // votes. `peer_was_added` is true if the peer is not an original member. Its expected id then
   // comes from the list of members. accepts_directory() in core/raft/members.h has the exact rules.
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
-  // Stores `directory_id` as the id of the peer's data directory, unless an id is already stored.
-  // Call this after accepting the peer's handshake. Returns an empty string on success, and
-  // otherwise an error message.
+  // Remembers the id of a peer's data directory when this node first meets the peer. A different id
+  // later reveals that the peer has lost its data. Call this after accepting the peer's handshake.
+  // Returns an empty string on success, and otherwise an error message.
   //
-  // Does nothing if the peer is not one of the group's original members (`peer_was_added`), because
-  // the list of members already contains the directory id of such a peer.
+  // Does nothing if `peer_was_added` is true. Such a peer joined the group later, and its directory
+  // id was recorded in the list of members at that time.
   std::string remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);
 
   // Rewrites the file so that this node, `self`, is the only member of its group.
@@ -186,9 +185,8 @@ class NodeFile {
   // A newly generated secret key for prove_batch(). It is set only if the loaded file came from an
   // older release and had no key. store_batches() saves the key.
   //
-  // Peers remind this node how many writes its log once had, and normally it believes only a count
-  // that it has signed itself. But the peers may still hold counts from before this key existed. So
-  // while this is set, is_proven() does not check signatures.
+  // While this is set, is_proven() does not check signatures, because the peers may not have
+  // received anything signed with the new key yet.
   std::string new_key_;
   std::future<std::string> storing_;  // the result of the last begin_storing_batches()
 };

@@ -374,11 +374,12 @@ bool Server::sync() {
     disk->release_sync();
     return true;
   }
-  // Worker threads execute all syncs until the time sync_here_from_. Set it now, as if this sync
-  // were slow: if the sync hangs, a standby thread continues the event loop, and must not get stuck
-  // in a sync too. If the sync returns in time, the value is corrected below.
+  // The sync below may hang. A standby thread then takes over the event loop, and must not get
+  // stuck in a sync too. So, as a precaution, leave all further syncs to worker threads for a
+  // while.
   sync_here_from_ = begun + kSlowSyncFactor * 2 * kSyncPatience;
   if (!disk->sync_here(loop_threads_)) return false;
+  // The sync did not hang. Keep leaving syncs to worker threads only if it was slow.
   const Duration took = monotonic_now() - begun;
   sync_here_from_ = took <= kQuickSync ? begun : begun + kSlowSyncFactor * took;
   return true;

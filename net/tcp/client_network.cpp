@@ -49,11 +49,10 @@ size_t ClientNetwork::index_of(NodeId node) const {
 
 // Returns the link to the node `to`, and starts to connect if necessary. Returns null if it cannot
 // connect now. The caller must then drop its message.
-//
-// After a failure, the next flush() will tell `owner_` that no request has reached the node. To
-// keep that report true, this function returns null until then.
 ClientNetwork::Link* ClientNetwork::open_link(NodeId to) {
   Link& link = links_[index_of(to)];
+  // The link has failed, and the next flush() will report that none of the pending requests reached
+  // the node. Send nothing before then, or the report could be wrong.
   if (link.broken) return nullptr;
   if (link.connection->is_open()) return &link;
   const Time now = monotonic_now();

@@ -399,11 +399,11 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
       .was_added = hello.was_added(),
       .permission = stream.has_tls() ? stream.identity()->permission : Permission::kAdminister};
   if (peer == kNoNode && !find_slot(inbound)) {
-    // The node has no room for another client, but an administrator must still get through. So wait
-    // for one more message, which may be an administrator's command. Do not wait if the client has
-    // set `has_requests`. This flag marks an ordinary client, which sends nothing until its
-    // handshake is answered.
+    // The node has no room for another client, but an administrator must still get through. So mark
+    // the connection: it may send one more message, in case that is an administrator's command.
     inbound.without_slot = true;
+    // A client with ordinary requests holds them back until its handshake is answered. Waiting for
+    // its next message would be pointless, so refuse it now.
     if (hello.has_requests()) refuse_without_slot(inbound, group_id);
     return;
   }
@@ -438,9 +438,9 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
-  // A peer can use one connection for several Raft groups, and sends one handshake per group. So
-  // keep the connection open if this node has accepted another of these handshakes, or if more may
-  // arrive. If none is accepted in time, on_time() closes the connection.
+  // A refused handshake normally ends the connection. But several Raft groups can share one
+  // connection, each with its own handshake. Keep a shared connection open if another group uses
+  // it, or may still do so. If no handshake is accepted in time, on_time() closes the connection.
   const bool may_get_more = !inbound.greeted && ++inbound.refused_count < kGroupsMax;
   if (inbound.is_shared && (!inbound.senders.empty() || may_get_more)) return;
   inbound.last_words = true;

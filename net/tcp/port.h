@@ -186,7 +186,7 @@ class Port final : private ConnectionOwner {
   void dismiss(uint64_t group_id, NodeId peer);
   // Returns true if `peer` has an open connection to this node.
   bool has_inbound(NodeId peer) const;
-  // Remembers the IP address of the peer on `connection`, so that later TLS connections from this
+  // Remembers the IP address of the peer on `connection`, so that later TLS handshakes from this
   // address get priority over those from unknown addresses. Call this once the peer has been
   // accepted. Does nothing without TLS, because the peer has then not proven who it is.
   void prefer(const Connection& connection);

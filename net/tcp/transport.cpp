@@ -448,8 +448,9 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   may_be_known_ |= std::exchange(link.asked, false);
   // The time between the attempts doubles with each failure (exponential backoff).
   const uint64_t doublings = std::min<uint64_t>(link.failure_count, 10);
-  // Count the failure. This also makes connect() try the peer's next address. So do not count it if
-  // the next attempt should go to the same address, this time without TLS (`plain_next`).
+  // Count a failed attempt to connect. This also makes connect() try the peer's next address. So do
+  // not count it if the next attempt should go to the same address, this time without TLS
+  // (`plain_next`).
   if (!was_ready && !link.plain_next) ++link.failure_count;
   const Duration interval = std::min(kRetryMin * (int64_t{1} << doublings), kRetryMax);
   // Retry only at fixed times that are `interval` apart. All Raft groups in this process then retry

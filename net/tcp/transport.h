@@ -157,7 +157,8 @@ class Transport final : public Network, private PortUser {
   // peer does. The peers learn the number through tell_progress(). It reveals lost data: if a peer
   // remembers batch 50, but the log ends at batch 40, ten batches are missing.
   //
-  // The number can be trusted, because this node accepts only numbers that it has signed itself.
+  // A peer cannot invent the number, because this node accepts only numbers that it has signed. The
+  // exception is a data directory that had no signing key yet (see NodeFile::is_proven()).
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.

@@ -67,10 +67,9 @@ struct CheckResult {
   // The number of unanswered operations that the checker assumed to have taken effect. They are
   // part of `linearization`. The number is 0 unless the verdict is kOk.
   uint64_t unknown_used_count = 0;
-  // The number of unanswered increments that the checker assumed to have had no effect. The more
-  // there are, the more easily a bug can go unnoticed. For example, suppose that the cluster
-  // wrongly applies an increment by 1 twice. If an unanswered increment by 1 is left over, the
-  // checker assumes that it caused the extra 1, and reports no violation.
+  // The number of unanswered increments that the checker did not need to explain the history. The
+  // more there are, the more easily a bug can hide. For example, if the cluster wrongly adds 1
+  // twice, the checker can blame the extra 1 on an unanswered increment, and sees no violation.
   uint64_t unknown_unspent_count = 0;
   uint64_t states_visited = 0;  // the number of search steps for all counters together
   // Explains why the verdict is not kOk. The text names the counter, the operations involved, and
@@ -78,12 +77,13 @@ struct CheckResult {
   std::string reason;
   // The operations that `reason` is about, as positions in the history.
   std::vector<size_t> culprits;
-  // True if the operations in `culprits` prove the violation by themselves. For example, two
-  // increments by 1 both returned 1, although the counter never falls. False if they only show
-  // where the violation became visible.
+  // True if the answers to the operations in `culprits` prove the violation, no matter what all
+  // other operations returned. For example, two increments by 1 both returned 1, although the
+  // counter never falls. False if `culprits` only shows where the violation became visible.
   //
-  // More precisely, the flag is true if the history would still not be linearizable even if only
-  // the operations in `culprits` had received answers.
+  // To be exact, true means that the history is still not linearizable after these changes:
+  // - The other increments count as unanswered.
+  // - The other reads and rejected increments are removed.
   bool culprits_contradict = false;
   // The proof of a kOk verdict: an order of the operations that explains all answers. Empty for
   // other verdicts. Each element is the position of an operation in the history. Operations that

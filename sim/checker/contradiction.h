@@ -23,8 +23,8 @@ namespace tally::sim::checker {
 // The function does limited work, so it may return more operations than necessary. It returns an
 // empty list if it cannot prove a contradiction, or if there are too many operations to examine.
 //
-// The function may have to try different orders of the operations. It follows up to `beam_width`
-// orders at once (see CheckOptions::beam_width).
+// The function may have to try different orders of the operations. `beam_width` sets how many
+// orders it follows at once (see CheckOptions::beam_width). It follows more if it gets stuck.
 // REQUIRES: beam_width >= 1.
 std::vector<uint32_t> find_contradiction(const CounterOps& ops, int64_t time, size_t beam_width);
 

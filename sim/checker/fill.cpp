@@ -86,12 +86,13 @@ std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
   return deltas;
 }
 
-// Implements fill_chain(). A counter's value can jump because of increments whose clients got no
-// answer. This class finds increments that add up to each jump in `stages`, one jump at a time.
+// Implements fill_chain(), which explains jumps in a counter's value. If one read returns 5 and the
+// next returns 8, increments whose clients got no answer must have added 3. This class finds such
+// increments for one jump after the other.
 //
-// Sometimes only a minimum is known: a rejected increment may show that the counter rose by at
-// least 7. The cause may be seven increments by 1, or one increment by 10. The class keeps both
-// possibilities, because only later jumps show which one is right.
+// Sometimes only a minimum is known. If "add 1, but not above 7" was rejected, the counter had
+// reached at least 7. Starting from 0, seven increments by 1 explain this, and so does one
+// increment by 10. The class keeps both explanations until later operations show which one fits.
 class ChainFiller {
  public:
   ChainFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
@@ -126,15 +127,13 @@ class ChainFiller {
   }
 
  private:
-  // A partial solution. For each jump in the counter's value so far, it names unanswered increments
-  // that add up to the jump, such as +1 and +2 for a jump from 5 to 8.
-  // - `parent`: the shorter solution that this one extends, as an index into nodes_.
-  // - `stage`: the last jump that this solution covers, as an index into stages_.
-  // - `height`: the counter's value after that jump.
+  // A partial solution, which explains the counter's history up to some point. For example: "the
+  // counter got to 8 because two unanswered increments by 1 took effect". The increments themselves
+  // are recorded in the table used_.
   struct Node {
-    uint32_t parent;
-    uint32_t stage;
-    uint64_t height;
+    uint32_t parent;  // the shorter solution that this one extends, as an index into nodes_
+    uint32_t stage;   // how far this solution gets, as an index into stages_
+    uint64_t height;  // the counter's value at that point
   };
 
   Level& level_of(uint64_t delta) {
@@ -159,16 +158,15 @@ class ChainFiller {
     by_height_.clear();
   }
 
-  // Each element of stages_ is a requirement, such as "the counter reaches 5 by time 10". Returns
-  // true if stages_[s] can be skipped, because meeting the next requirement also meets this one.
-  //
-  // For example, let the next requirement be "8 by time 20". If no increment was invoked between
-  // the times 10 and 20, all increments that lead to 8 were invoked by time 10. So the counter can
-  // also reach 5 in time.
-  //
-  // This shortcut applies only if no successful operation lies between the two requirements.
+  // Returns true if the search can skip the requirement stages_[s], because meeting the next
+  // requirement also meets this one. For example, the counter must reach "at least 5 by time 10",
+  // and then "8 by time 20". If increments can bring it to 8 by time 10, it passes 5 on the way.
   bool is_implied_by_next(uint32_t s) const {
+    // One jump in the counter's value can have several requirements. Never skip the last of them,
+    // because it says where the jump ends.
     if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
+    // If no increment was invoked between the two deadlines, the later deadline gains nothing: any
+    // increment that can meet it can also meet the earlier one.
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
   }
 
@@ -200,12 +198,9 @@ class ChainFiller {
     return true;
   }
 
-  // Looks for increments that raise the counter from `from` by exactly `amount`. Skips those that
-  // were already chosen for earlier jumps, in the partial solution nodes_[node]. Large increments
-  // are chosen first: for 12, the function prefers 10 + 1 + 1 to twelve increments by 1.
-  //
-  // On success, the function stores the extended solution in by_height_, unless an equally good or
-  // better solution already reaches the same counter value (see keep()).
+  // Tries to explain how the counter rose from `from` by exactly `amount`. Picks unanswered
+  // increments that add up to `amount`, largest first: for 12, it prefers 10 + 1 + 1 to twelve
+  // increments by 1. Increments that nodes_[node] needs to explain earlier rises are not available.
   //
   // Returns false only if the search has reached its limit on steps or memory.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
@@ -226,6 +221,8 @@ class ChainFiller {
     const uint64_t height = from + amount;
     uint64_t comparison_count = 0;
     bool kept = false;
+    // If the increments add up to `amount`, store the new solution, unless keep() finds it
+    // redundant.
     if (rest == 0) {
       const auto [place, fresh] = by_height_.try_emplace(height);
       if (fresh && !budget_.hold(kHeightBytes)) return false;
@@ -240,21 +237,21 @@ class ChainFiller {
     return budget_.spend(comparison_count / kComparisonsPerState);
   }
 
-  // Decides whether the partial solution `candidate` is worth keeping. `others` holds the best
-  // solutions so far that bring the counter to the same value. A solution is better if it saves
-  // more small increments for later (see leaves_finer()).
+  // Keeps only the best ways to bring the counter to a certain value. `candidate` is a new way, and
+  // `others` holds the best ones so far. A way is better if it leaves more small increments unused,
+  // because small increments can make more different sums later (see leaves_finer()).
   //
   // Returns false if one of `others` is at least as good as `candidate`. Otherwise, adds
-  // `candidate` to `others`, removes the solutions that are worse, and returns true.
+  // `candidate` to `others`, removes the elements that are worse, and returns true.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
       // Drop `candidate` if an existing solution is at least as good.
       //
-      // The loop compacts the vector in place, but returning early cannot leave it half compacted.
-      // If `candidate` had beaten an earlier element, `other` would beat that element too. This is
-      // impossible, because the vector never holds a solution that another element beats.
+      // Returning in mid-loop is safe, because nothing has been removed from `others` in this case.
+      // No element of `others` is worse than another, so `candidate` cannot both replace one
+      // element and lose to a second.
       if (leaves_finer(other, candidate)) return false;
       if (!leaves_finer(candidate, other)) others[kept++] = other;
     }
@@ -317,9 +314,9 @@ class ChainFiller {
   // increments by 1 and three increments by 10. The table is stored row by row. Its rows are in the
   // order of nodes_, and its columns in the order of levels_.
   std::vector<uint32_t> used_;
-  // The partial solutions that run() will extend next, as indexes into nodes_. run() handles the
-  // jumps in the counter's value one at a time. While it works on the third jump, for example, each
-  // of these solutions covers the first two.
+  // The explanations that are still possible for the part of the history that run() has processed
+  // so far. run() tries to extend each of them in its next step. Each element is an index into
+  // nodes_.
   std::vector<uint32_t> frontier_;
   // The new partial solutions that run() has made by extending those in frontier_. The key is the
   // counter value that a solution reaches, and each solution is an index into nodes_. When all of

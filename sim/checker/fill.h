@@ -35,8 +35,8 @@ namespace tally::sim::checker {
 // returns 5, and the next successful operation is a read that returns 8 at time 100. The missing 3
 // must come from increments whose clients got no answer, and must have been added by time 100.
 //
-// If a counter only falls, the caller mirrors its values, so that the counter appears to rise (see
-// MonotoneSolver::height()).
+// `from`, `low` and `high` are counter values that MonotoneSolver::height() has made unsigned. If a
+// counter only falls, height() also mirrors its values, so that the counter appears to rise.
 struct Stage {
   // The counter's value before the jump, which is the result of the previous successful operation.
   uint64_t from;
@@ -106,14 +106,14 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// Does the same job as fill_chain(), but also works for deltas that do not divide one another, such
-// as 3 and 5. It is slower, because it tries combinations of the increments in `pool`. Sets
-// `filling` if it succeeds, and otherwise `failure`.
+// Finds unanswered increments in `pool` that explain the jumps in a counter's value, which are
+// listed in `stages`. Sets `filling` if it succeeds, and otherwise `failure`. This function is
+// slower than fill_chain() above, but works for any deltas, such as 3 and 5.
 //
 // REQUIRES:
-// - Every element of `stages` has low == high.
-// - Stage::limit never decreases from one element to the next.
-// - `pool` is sorted by (invoke, index).
+// - The exact size of each jump is known (Stage::is_exact()).
+// - The jumps' deadlines (Stage::limit) never decrease.
+// - `pool` is sorted by invocation time, and then by position in the history.
 Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                 Filling& filling, FillFailure& failure);
 

@@ -45,8 +45,9 @@ constexpr uint64_t kSubsetWorkMax = 200'000'000;
 // The maximum number of dead ends that the search remembers. A dead end is a situation from which
 // the search had to backtrack. Remembering it saves exploring it a second time, but costs memory.
 constexpr size_t kDeadEndCountMax = 1'000'000;
-// The checker's work is limited to a number of search steps, also called states. A loop over this
-// many distinct deltas takes about as long as one step, so it is counted as one.
+// The checker gives up after a certain number of search steps ("states"). A step takes longer if
+// there are many classes, which are groups of increments by the same amount. So a step that loops
+// over the classes counts as one extra step for every this many classes.
 constexpr uint64_t kClassesPerState = 1024;
 
 // All unanswered increments that have the same delta, such as all increments by 10. They all have
@@ -76,8 +77,8 @@ struct Pass {
   // with +2 is another.
   size_t choice_max;
   // Limits the search to recent increments. With 64, for example, the search builds its sums only
-  // from deltas that occur among the 64 most recently invoked increments. This saves time and is
-  // usually enough, because most increments take effect soon after they are invoked.
+  // from the deltas of the last 64 increments that were invoked by the jump's deadline. This saves
+  // time and is usually enough, because most increments take effect soon after they are invoked.
   //
   // An older increment may still complete a sum. For example, if exactly 3 is missing, any unused
   // increment by 3 will do.
@@ -398,10 +399,9 @@ class AnyFiller {
       choice.push_back({suffix.cls, static_cast<uint32_t>(count)});
       rest -= count * suffix.delta;
     }
-    // The vector `choice` may have grown, so charge its memory to the budget. frame.held_bytes has
-    // been charged already, so charge only the excess. That earlier charge also had to cover the
-    // Frame object, so the total is too low. But it is at least half of the real memory use, which
-    // is good enough.
+    // The vector `choice` may have grown, so count it against the memory limit. A rough estimate is
+    // enough: count either the vector or the rest of the frame, whichever is larger. The larger
+    // part is always at least half of the total.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
@@ -432,8 +432,9 @@ class AnyFiller {
     return at + 1;
   }
 
-  // Returns the index of the element of suffixes_ that has the same delta as classes_[cls].
-  // suffixes_ is sorted from the largest delta to the smallest, which allows a binary search.
+  // Finds a group of equal increments, such as all increments by 5, in the list of increments that
+  // the search can still use (suffixes_). The group is classes_[cls]. Returns its position in the
+  // list, which is sorted from the largest increments to the smallest.
   size_t place_of(uint32_t cls) const {
     const auto it =
         std::lower_bound(suffixes_.begin(), suffixes_.end(), classes_[cls].delta,
@@ -463,7 +464,7 @@ class AnyFiller {
   // Fills candidates_ with the deltas from which a sum of `amount` can be built, largest first. For
   // example, if `amount` is 10 and increments by 3, 7 and 12 are still unused, the candidates are 7
   // and 3. To save time, the function looks only at the last `pass.recent_max` increments that were
-  // invoked.
+  // invoked by the current jump's deadline.
   //
   // Returns an upper limit for the number of increments in the sum, or 0 if there are no
   // candidates.
@@ -487,9 +488,9 @@ class AnyFiller {
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
-    // The longest possible sum uses all `left_count` increments that have one of the deltas in
-    // candidates_, plus one more. The reason for the extra one is that extend() allows any delta
-    // for the last increment of a sum, even a delta that is not in candidates_.
+    // A sum can contain all `left_count` increments counted above, plus one more. The extra one may
+    // be an older increment that this function has skipped: if exactly 3 is missing at the end, the
+    // search takes any unused increment by 3, because that is quick to look up.
     return kept == 0 ? 0 : left_count + 1;
   }
 
@@ -522,9 +523,9 @@ class AnyFiller {
       const uint32_t c = candidates_[i];
       const Class& cls = classes_[c];
       if (cls.delta >= amount || cls.left() <= taken_of(c)) continue;
-      // `size` is the number of increments that must still add up to `amount`. Stop if this delta
-      // is too small for that. The remaining candidates are even smaller. The condition means delta
-      // * size < amount, but cannot overflow.
+      // Stop if even `size` increments by this delta add up to less than `amount`. The loop goes
+      // from large deltas to small ones, so the remaining deltas would fall short too. The test
+      // divides instead of multiplying, to avoid an overflow.
       if (cls.delta <= (amount - 1) / size) break;
       choice_.push_back({c, 1});
       const bool within = extend(pass, size - 1, amount - cls.delta, i);
@@ -646,9 +647,9 @@ class AnyFiller {
   std::vector<Suffix> suffixes_;
   // The combination of increments that extend() is building.
   Choice choice_;
-  // The highest index into stages_ at which the search found no fitting combination of increments.
-  // If the search fails, the error message points to this place. Each pass of the search resets the
-  // value to 0.
+  // The latest jump in the counter's value that the current pass of the search could not explain
+  // with any increments. If the search fails, the error message names this jump. The value is an
+  // index into stages_.
   size_t worst_stage_ = 0;
   // True if the search has skipped some combinations of increments in its current attempt, to save
   // time. If this attempt finds no solution, there may still be one.

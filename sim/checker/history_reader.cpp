@@ -345,8 +345,8 @@ struct Conflict {
   size_t second = 0;
   std::string reason;  // empty if there is no conflict
 
-  // Returns the position at which this conflict is detected when the file is read from the top. If
-  // a file has several conflicts, only the earliest one is reported.
+  // Returns the position of whichever of the two operations comes later in the file. Somebody who
+  // reads the file from the top would notice the contradiction there.
   size_t last() const { return std::max(first, second); }
 };
 
@@ -468,12 +468,11 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
     }
     watch.add(out.back());
   }
-  // Return now if the quick check has ruled out conflicts. A conflict is two operations of one
-  // client that overlap in time or have the same sequence number.
-  //
-  // Otherwise look for a conflict, even if an invalid line has stopped the loop. Any conflict is
-  // earlier in the file than that line, and the user should see the earliest error.
+  // A client's operations must not overlap in time or share a sequence number. Neither can have
+  // happened if each client's operations were in order, so skip the slow check in that case.
   if (watch.in_order()) return error.empty();
+  // Run the check even if parsing has stopped at an invalid line. The user should see the first
+  // error in the file, and `out` holds only the operations above the invalid line.
   const Conflict conflict = find_conflict(out);
   if (conflict.reason.empty()) return error.empty();
   error = fmt::format("{}:{}: {} (see line {})", file_name, line_of(text, conflict.second),

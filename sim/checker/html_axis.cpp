@@ -94,11 +94,10 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
     for (const size_t index : ending[i]) {
       const int64_t needed = begin_of(history[index]) + label_width(history[index]);
       places_[i].end = std::max(places_[i].end, needed);
-      // This operation's bar now reaches to `needed`, to make room for its label. Bars that begin
-      // at places_[i] must not overlap it, so move their left edge to `needed` as well.
-      //
-      // Skip this if the operation took no time, because its bar then begins at places_[i] too.
-      // Moving its left edge would take away the room for its label.
+      // The operation's bar may have been widened to fit its label. Operations that start just when
+      // this one returns must not appear to overlap it, so push the start of their bars to the
+      // right. But if this operation took no time, the push would move its own start too, and leave
+      // no room for its label.
       if (invoke_of(history[index]) != places_[i].time) {
         places_[i].begin = std::max(places_[i].begin, needed);
       }

@@ -21,9 +21,9 @@ class Axis {
     // Each operation is drawn as a bar. If an operation is invoked at `time`, its bar begins at
     // this x-coordinate, in pixels.
     int64_t begin;
-    // If an operation returns at `time`, its bar ends at this x-coordinate, in pixels. This is
-    // usually the same as `begin` above. The exception is an operation with a duration of zero: its
-    // bar would have no width, so `end` is moved to the right to make room for the bar's label.
+    // The x-coordinate, in pixels, at which the bars of operations that return at `time` end. One
+    // moment normally has just one x-coordinate, so `end` equals `begin`. But if an operation is
+    // invoked and returns at the same moment, `end` lies further right, so that its label fits.
     int64_t end;
   };
 

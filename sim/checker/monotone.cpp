@@ -97,9 +97,8 @@ void MonotoneSolver::load_pool() {
 //   values.
 bool MonotoneSolver::sweep() {
   uint64_t at = initial_;
-  // `invoke_max` is the latest invocation time that the loop has seen so far. `latest_item` is the
-  // operation that was invoked at that time. The loop uses them to detect an operation that should
-  // have taken effect after `latest_item`, but had already returned before `latest_item` began.
+  // Of the operations visited so far, `latest_item` is the one that began last, and `invoke_max` is
+  // the time at which it began.
   int64_t invoke_max = kTimeMin;
   uint32_t latest_item = 0;
   for (uint32_t p = 0; p < item_count_; ++p) {
@@ -138,20 +137,21 @@ bool MonotoneSolver::sweep() {
 // `*next_late`, and lowers `*next_late` for each element that it has handled.
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
   const bool at_end = gap.item == item_count_;
+  // Skip the refusals which show that the counter had reached the end of the gap, or a higher
+  // value. They add nothing new. The caller already requires the counter to reach the end of the
+  // gap by `limit`, and none of these refusals returned before that time.
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
-    // This increment was refused because the counter was too high. That proves that the counter had
-    // reached at least `gap.to` by the time of the refusal. But the caller has already used this
-    // fact to compute `limit`, so skip the increment.
     --*next_late;
   }
   while (*next_late > 0 && refusals_[late_[*next_late - 1]].high >= gap.from) {
     const Refusal& refusal = refusals_[late_[--*next_late]];
-    // A refusal gives a requirement. For example, if "add 1, but not above 5" was refused at time
-    // 20, the counter must be "at least 5 by time 20". Skip this requirement if a stricter one has
-    // already been added, such as "at least 7 by time 10". The counter only grows, so the stricter
-    // requirement implies the weaker one.
+    // Skip a refusal that tells us nothing new. If we already know that the counter had reached 7
+    // by time 10, there is no need to record that it had reached 5 by time 20.
     if (refusal.ret >= limit && !stages_.empty()) continue;
     limit = refusal.ret;
+    // Record how high the counter must have been when the refusal returned. For example, "add 1,
+    // but not above 5" succeeds at values up to 4, so a refusal shows that the counter had reached
+    // 5.
     stages_.push_back({.from = gap.from,
                        .low = refusal.high + 1,
                        .high = gap.to,
@@ -241,16 +241,17 @@ Answer MonotoneSolver::fill() {
   return answer;
 }
 
-// Chooses increments with an unknown outcome that add up to each element of `stages`. A stage is a
-// rise of the counter that no successful operation has caused. There are two algorithms:
-// - fill_chain() is fast, but needs deltas that divide one another, such as 1, 10 and 100.
-// - fill_any() accepts any deltas, but only exact rises: "from 5 to 8", not "from 5 to at least 8".
+// Explains jumps in the counter's value by finding unanswered increments that add up to them. For
+// example, a jump from 5 to 8 could come from +1 and +2. `stages` lists the jumps.
 //
-// Returns kNotApplicable if neither can be used. The general search in search.h must then check the
-// counter's history.
+// Returns kNotApplicable if neither of the two algorithms below can handle the input. The slower
+// search in search.h must then take over.
 Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& budget,
                                    Filling& filling, FillFailure& failure) const {
+  // The fast algorithm needs deltas that divide one another, such as 1, 10 and 100.
   if (is_divisibility_chain(pool_)) return fill_chain(stages, pool_, budget, filling, failure);
+  // The other algorithm accepts any deltas, but must know the exact size of every jump. It can
+  // handle "from 5 to 8", but not "from 5 to at least 8".
   const bool all_exact = std::all_of(stages.begin(), stages.end(),
                                      [](const Stage& stage) { return stage.is_exact(); });
   if (!all_exact) return Answer::kNotApplicable;

@@ -78,10 +78,9 @@ bool MonotoneSolver::explain_never_reached(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(item(p).index);
-  // The increment was refused before the operation item(p) began. The counter only grows, and was
-  // not yet too high for the increment at that time. So the refusal can be correct only if the
-  // counter was too low, that is, below refusal.low. If the counter started at refusal.low or
-  // above, it was never too low, and the two operations contradict each other.
+  // Decide whether these two operations alone prove the violation. The server may refuse an
+  // increment if the counter is too high or too low. The message below rules out "too high". If the
+  // counter was high enough from the start, "too low" is ruled out as well.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
@@ -121,10 +120,9 @@ void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below)
       proof.empty() ? "it must have been" : proof);
 }
 
-// Returns the part of an error message that says how we know that the counter rose as far as
-// `stage` requires. For example, if "add 1, but do not exceed 10" was refused, the counter must
-// have reached 10. The text is then "client 3 seq 7 (...) was refused, so the value had passed 9 by
-// then".
+// An error message about an unexplained jump in the counter's value must say how we know that the
+// counter got so high. This function returns that evidence for the jump `stage`. For a jump from 5
+// to 8, the text might be "<a read> starts from 8".
 std::string MonotoneSolver::explain_goal(const Stage& stage) {
   if (stage.is_exact() && stage.item < item_count_) {
     why_.blame(item(stage.item).index);
@@ -139,9 +137,10 @@ std::string MonotoneSolver::explain_goal(const Stage& stage) {
   return fmt::format("the value {} must be reached", value_at(stage.low));
 }
 
-// Returns the part of an error message that says how we know the counter's value before a jump.
-// `stage` describes the jump. The text names the last successful operation before the jump, or is
-// "its starting value" if there is no such operation.
+// Names the operation that shows the counter's value before an unexplained jump (`stage`), for use
+// in an error message. For example, if one read returned 5 and the next returned 8, the text
+// describes the first read. If no successful operation precedes the jump, the text is "its starting
+// value".
 std::string MonotoneSolver::explain_from(const Stage& stage) {
   if (stage.item == 0) return "its starting value";
   why_.blame(item(stage.item - 1).index);

@@ -26,11 +26,11 @@ inline constexpr uint64_t kHeightMax = ~uint64_t{0};
 // `low` and `high` are not plain counter values: MonotoneSolver::height() has mapped them to
 // unsigned numbers in such a way that a falling counter appears to grow.
 struct Refusal {
-  // Says when the server refused the increment, relative to the time during which the growing
-  // counter was between `low` and `high`:
-  // - kEarly: the counter was still below `low`.
-  // - kLate: the counter was already above `high`.
-  // - kFree: the checker is free to assume any time, because the counter was never in this range.
+  // The checker's assumption about why the server refused the increment. For example, "add 1 if the
+  // result is from 5 to 10" can fail because the growing counter is too low or too high.
+  // - kEarly: the counter was still too low.
+  // - kLate: the counter was already too high.
+  // - kFree: no assumption is needed, because the increment could never have succeeded.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
   uint64_t low;
   uint64_t high;
@@ -138,9 +138,11 @@ class MonotoneSolver {
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // An increment can have an upper bound, as in "add 1, but do not exceed 10". These are the lowest
-  // and the highest upper bound among the unanswered increments, as unsigned numbers (see
-  // height()). The solver treats increments with equal deltas as interchangeable. So if the bounds
+  // The lowest and the highest upper bound among the increments in pool_. For example, "add 1, but
+  // do not exceed 10" has the upper bound 10. Both are converted by height(), like initial_.
+  //
+  // The solver ignores the bounds when it picks increments to explain a jump in the counter's
+  // value. It uses these two numbers to check beforehand that no bound could be exceeded. If they
   // differ, it may have to leave the history to the slower search in search.h.
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;

@@ -84,8 +84,8 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_.size();
-  // Takes a counter value `h`, and looks for refused increments that prove that the counter had
-  // passed `h`. For example, a refusal of "add 1, but do not exceed 10" proves that the counter had
+  // Looks for refused increments that prove that the counter had passed `h`, a value converted by
+  // height(). For example, a refusal of "add 1, but do not exceed 10" proves that the counter had
   // passed 9. If one of these increments returned before `deadline`, lowers `deadline` to its
   // return time.
   auto take_thresholds_above = [&](uint64_t h) {
@@ -106,12 +106,12 @@ bool MonotoneSolver::compute_deadlines() {
     take_thresholds_above(pre(p));
     if (item(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
     deadline = std::min(deadline, item(p).ret);
-    // Now work out by when the operations before `p` must have taken effect. They come before every
-    // refused increment that proves a higher counter value than the one they left.
+    // Now work out the deadline for the operations before `p`. Suppose that they left the counter
+    // at 5, and that "add 1, but do not exceed 7" was refused at time 100. The counter had reached
+    // 7 by then, so they all took effect by time 100.
     //
-    // The call above may have missed some of these refusals, because the counter can jump just
-    // before `p`. If it jumps from 5 to 9, that call covered only refusals that prove a value above
-    // 9. This call adds those that prove a value from 6 to 9.
+    // The call above can miss this refusal. If the counter jumped from 5 to 9 just before `p`, that
+    // call covered only the refusals that prove a value above 9.
     take_thresholds_above(height_after(p));
     deadlines_[p] = deadline;
   }
@@ -168,10 +168,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // refusals_[r] is an increment that was refused because the counter was too high. `reached` is
-    // the operation that raised the counter that high. This operation always exists, unless the
-    // solver has a bug. Such a bug cannot make a bad history pass, because verify_linearization()
-    // checks the finished order later.
+    // The increment was refused because the counter was too high, so some operation must have
+    // raised the counter that high. If there is none, the solver has a bug. Skipping the refusal
+    // here is still safe, because verify_linearization() later rejects a wrong order.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);
@@ -181,9 +180,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
     if (p > 0 && item(p - 1).index == base[i]) points[i] = std::min(points[i], item(--p).ret);
     if (i + 1 < base.size()) points[i] = std::min(points[i], points[i + 1]);
   }
-  // `order` must contain every operation that got an answer, even an increment that the server
-  // refused. A Place says at which `time` to insert such an increment. If other operations have the
-  // same time, the increment comes after them if `behind` is true, and otherwise before them.
+  // A Place says where to insert one refused increment among the other operations, which are
+  // already sorted by time. The increment is inserted at `time`. If other operations have the same
+  // time, it goes after them if `behind` is true, and otherwise before them.
   struct Place {
     int64_t time;
     uint32_t index;

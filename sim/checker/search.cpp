@@ -125,10 +125,10 @@ class Search {
     bool complete;
   };
 
-  // Frees all trails. A trail lists the operations that led to a state of the search. The states in
-  // `layer` remain usable, but their trails will list only the operations applied from now on.
-  // REQUIRES: the operations that led to these states have already been appended to the search's
-  // result, with write_trail().
+  // Frees memory by forgetting which operations led to each state of the search. The search can
+  // still continue from the states in `layer`, but not from any others.
+  // REQUIRES: the operations that led to those states have already been copied to the search's
+  // result, by write_trail().
   void forget_trails(Layer& layer) {
     space_.reset_trails();
     for (State& state : layer.states) state.trail = 0;
@@ -136,10 +136,10 @@ class Search {
 
   bool spend(uint64_t state_count = 1) { return budget_.spend(state_count); }
 
-  // Estimates how much work it takes to continue from `state` by combining several unanswered
-  // increments. The caller counts this work towards the search's limit on steps. The work can be
-  // large, because every operation that could come next is tried with every group of identical
-  // unanswered increments.
+  // Returns the cost of one slow task, so that the caller can charge it to the search's work limit.
+  // The task is to find unanswered increments that add up to a jump in the counter's value, such as
+  // +2 and +3 for a jump of 5. The cost is an estimate, measured in search steps. It can be high,
+  // because every operation that could come next is tried with every kind of unanswered increment.
   uint64_t several_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
     return state.pending_count * space_.class_count() / kPairsPerState;
@@ -280,13 +280,12 @@ class Search {
     *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
   }
 
-  // Advances the search for a valid order of the operations by one step: computes the next states
-  // (next_layer_) from the current ones (layer_). The caller will keep at most `width` of them.
+  // The search builds several possible orders of the operations side by side. This function makes
+  // them one step longer: it reads them from layer_, and writes the longer ones to next_layer_.
   // Returns false if the checker has reached its limit of work or memory.
   //
-  // A jump in the counter's value may be the sum of several unanswered increments, such as +2 and
-  // +3. Trying such sums is slow, so the function normally does it only when it is stuck. If
-  // `several` is true, it always tries them.
+  // `width` is the number of results that the caller will keep. If `several` is true, the function
+  // always tries sums of unanswered increments too, which is slow.
   bool expand_beam(size_t width, bool several) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -305,6 +304,8 @@ class Search {
       space_.expand_directed(layer_, s, several, next_layer_);
     }
     if (!next_layer_.states.empty() || several) return true;
+    // No order could be extended. As a last resort, try sums of unanswered increments. For example,
+    // +2 and +3 together can explain why the counter jumped by 5.
     for (size_t s = 0; s < layer_.states.size(); ++s) {
       if (!spend(several_cost(layer_.states[s]))) return false;
       space_.expand_directed(layer_, s, true, next_layer_);
@@ -390,12 +391,9 @@ class Search {
     return rest;
   }
 
-  // Explains a violation by returning a few operations that contradict each other. Returns an empty
-  // list if none are found. The operations listed in `beginning` are ignored, because the search
-  // has already found a valid order for them.
-  //
-  // The search has failed at some time in the history, because no operation could come next. This
-  // function tries the operations up to that time, and adds later ones only if necessary.
+  // Returns a few operations that contradict each other, to show the user why the history is wrong.
+  // Returns an empty list if none are found. The operations listed in `beginning` are ignored,
+  // because the search has already found a valid order for them.
   std::vector<uint32_t> find_contradiction_behind(const Linearization& beginning) const {
     const CounterOps rest = ops_from_final(beginning);
     const State& state = furthest();
@@ -404,6 +402,8 @@ class Search {
       const uint32_t p = layer_.pending[state.pending_begin + i];
       open_until = std::max(open_until, space_.ops()[p].ret);
     }
+    // The contradiction is probably near the point where the search got stuck. So first look only
+    // at the operations that had returned by then. If that fails, include more and more later ones.
     for (const int64_t time : {state.limit, open_until, kTimeMax}) {
       const std::vector<uint32_t> found = find_contradiction(rest, time, beam_width_);
       if (!found.empty()) return found;
@@ -492,9 +492,9 @@ class Search {
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
-  // The last state that is known to be correct: if there is a valid order of the operations, it
-  // passes through this state. So the search never backtracks further, and the operations that led
-  // here have already been written to the result. The state is stored as a Layer with one element.
+  // The point up to which the order of the operations is final. The search has ruled out all
+  // alternatives up to here, so it never backtracks beyond this point. The operations before this
+  // point have already been written to the result. This Layer always holds a single state.
   Layer final_;
   size_t final_depth_ = 0;
   Layer layer_;

@@ -159,10 +159,9 @@ bool StateSpace::take_observers() {
     scratch_candidates_.resize(2 * scratch_pending_.size());
   }
   size_t match_count = 0;
-  // Collect the operations that might fit the counter's value. At the value 5, for example, these
-  // are the operations that saw 5. A rejected increment reveals no exact value, so collect all of
-  // those too. This loop is only a rough filter, and avoids branches in order to be fast. The
-  // second loop does the exact check.
+  // For speed, first make a shortlist, in a loop without branches. If the counter is 5, the
+  // shortlist holds the reads that returned 5, the increments that started from 5, and all rejected
+  // increments. The second loop then examines only the shortlist.
   for (uint32_t i = 0; i < scratch_pending_.size(); ++i) {
     const SearchOp& op = ops_[scratch_pending_[i]];
     scratch_candidates_[match_count] = i;
@@ -200,22 +199,21 @@ void StateSpace::take_increment(uint32_t p) {
 // - The counter has the same value.
 // - The same operations have taken effect. Increments with an unknown outcome are not compared.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
-  // Compare `lateness` first, because it tells most states apart quickly. It works like a checksum
-  // here: if the same successful increments have taken effect in two states, their `lateness` is
-  // equal.
+  // Comparing `lateness` is only a shortcut. This field adds up the return times of the successful
+  // increments that have taken effect. So if the two sums differ, the states cannot match.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Returns true if an existing search state has every option that the new state (scratch_) has.
+// Helps to detect that a new search state (scratch_) is redundant, because an existing state got
+// equally far with a subset of its unanswered increments. For example, the existing state explains
+// a rise of 2 by {+2}, and the new state by {+2, +3, -3}. The existing state then still has every
+// choice that the new one has.
 //
-// An increment with an unknown outcome is an option: the search may use it once, to explain a
-// change of the counter. For example, the existing state has used {+2}, and the new state has used
-// {+2, +3, -3}. The result is true, because the existing state can still use +3 and -3.
-//
-// `used` counts the increments that the existing state has used, for each element of classes_.
+// Returns true if the new state has used every unanswered increment that the existing state has
+// used. `used` holds the existing state's counts, one for each kind of increment.
 bool StateSpace::spent_no_more(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
     if (used[c] > scratch_used_[c]) return false;
@@ -511,12 +509,12 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   }
 }
 
-// Creates a new search state from layer.states[s], in two steps:
-// 1. The increments in `batch` take effect. For example, they raise the counter from 3 to 5.
-// 2. The state's `i`-th pending operation takes effect. For example, it is a read that returned 5.
+// Creates a search state in which unanswered increments explain the value that an operation saw.
+// For example, the counter is 3 in layer.states[s], but a read returned 5. The function applies an
+// unanswered +2, and then the read.
 //
-// A layer holds states with the same number of successful increments. So the new state goes into
-// the layer `next` if step 2 is an increment, and otherwise into `layer`.
+// `batch` holds the unanswered increments. `i` is the position of the operation (here, the read)
+// among those that may come next.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
@@ -529,6 +527,8 @@ void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& bat
     take_increment(p);
   }
   settle();
+  // Only a successful increment moves a state to the next layer. Reads and unanswered increments do
+  // not.
   add_scratch(is_increment ? next : layer, parent);
 }
 

@@ -43,10 +43,10 @@ namespace tally::sim::checker {
 struct SearchOp {
   enum class Kind : uint8_t { kIncrement, kGet, kRejected };
 
-  // The meaning of `pre` and `post` depends on `kind`:
-  // - For a successful operation, they are the counter's value before and after the operation.
-  // - For a rejected increment, they are the lowest and highest value that the counter cannot have
-  //   had, because the server would then have accepted the increment.
+  // For a successful operation, `pre` and `post` are the counter's value before and after it.
+  //
+  // A rejected increment uses the two fields differently: it would have succeeded at any counter
+  // value from `pre` to `post`. So the counter must have been outside this range.
   int64_t pre;
   int64_t post;
   int64_t invoke;
@@ -97,7 +97,8 @@ struct State {
   int64_t value = 0;
   // An operation may take effect next only if it was invoked by this time. For example, suppose
   // that A returned at time 100, and has not taken effect yet. Then an operation that was invoked
-  // at time 120 must wait for A. So `limit` is the earliest return time of any remaining operation.
+  // at time 120 must wait for A. So `limit` is the earliest return time among the answered
+  // operations that have not taken effect yet.
   int64_t limit = 0;
   // A score for choosing which states to keep when the search has too many. Lower is better.
   //
@@ -106,9 +107,9 @@ struct State {
   // prevent an overflow. A low sum means that the urgent increments are done, which makes the rest
   // easier to put in a valid order.
   uint64_t lateness = 0;
-  // The position in StateSpace::ops() of the first operation that must still wait. An operation
-  // must wait if it was invoked after the time `limit`. ops() is sorted by invocation time, so all
-  // operations after this position must wait too.
+  // The first operation that may not take effect yet, because it began after some remaining
+  // operation had returned. This is a position in StateSpace::ops(). That list is sorted by
+  // invocation time, so the operations after this position may not take effect yet either.
   uint32_t next = 0;
   uint32_t spent_count = 0;  // how many increments with an unknown outcome have taken effect
   // Identifies the sequence of operations that led to this state. It is an index into
@@ -132,11 +133,11 @@ struct Layer {
   // This vector is the concatenation of all those lists. It stores each operation as a position in
   // StateSpace::ops().
   std::vector<uint32_t> pending;
-  // Each element of `states` has a list of the increments that fit its counter value and can come
-  // next. If the value is 5, for example, an increment by 2 fits only if it returned 7.
+  // The successful increments that the search can try next. For example, if the counter is 5 in
+  // some state, an increment from 5 to 7 may qualify, but an increment from 6 to 8 does not.
   //
-  // This vector is the concatenation of all those lists. It stores each increment as a small
-  // number: 0 means the state's first pending operation, 1 its second, and so on.
+  // As in `pending`, the lists of all states are stored one after another. Each element is a
+  // position in that state's part of `pending`.
   std::vector<uint32_t> candidates;
   // A table, stored row by row. Each row belongs to one element of `states`. Each column belongs to
   // one group of identical increments with an unknown outcome (AmbiguousClass). A cell says how
@@ -189,7 +190,8 @@ class StateSpace {
 
   // Makes the search's starting state the only element of `layer.states`. In this state, the
   // counter has its initial value, for example 0. Reads that returned 0 and can come first have
-  // already taken effect. They change nothing, so it never helps to postpone them.
+  // already taken effect. So have rejected increments that fit this value and can come first. They
+  // change nothing, so it never helps to postpone them.
   void make_start(Layer& layer);
   // Returns true if every operation that got an answer has been applied in `state`. The search is
   // then finished: it has found an order of the operations that explains all answers.
@@ -201,9 +203,10 @@ class StateSpace {
   // successful. Tries each such increment that can take effect next, and adds the resulting states
   // to `next`.
   void expand_completed(const Layer& layer, size_t s, Layer& next);
-  // Extends the search state layer.states[s] by one increment with an unknown outcome. Tries each
-  // such increment that can take effect next. The resulting states are added to the same `layer`,
-  // because a layer holds the states that have the same number of successful increments.
+  // Tries out what happens if one more unanswered increment takes effect in layer.states[s].
+  // Creates a new state for each such increment that can come next. The new states are added to
+  // `layer` itself, because only an increment that was answered with success leads to the next
+  // layer.
   void expand_closure(Layer& layer, size_t s);
   // Assumes that an increment with an unknown outcome took effect, but only where this explains the
   // answer to another operation. For example, suppose that the counter is 3 in state `s`, and that
@@ -310,9 +313,10 @@ class StateSpace {
   // The search builds each new State here, before it stores the State in a Layer. The vectors below
   // whose names begin with scratch_ belong to this State too.
   State scratch_;
-  // True if the cached value scratch_.limit is up to date. That value is the earliest return time
-  // among the pending operations. When the operation with this return time takes effect, the flag
-  // becomes false until the value is computed again.
+  // True if scratch_.limit is up to date. The search uses that time to decide which operations may
+  // come next (see State::limit). Computing it takes a loop over many operations, so enable()
+  // computes it again only if this flag is false. The flag must be cleared when the operation that
+  // returns first is removed from scratch_pending_.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
   // The successful increments that may take effect next in the State that is being built. Each is

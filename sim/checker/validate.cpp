@@ -99,8 +99,8 @@ size_t first_duplicate(const History& history, std::vector<size_t>& order) {
 
 // Finds two operations of the same client that overlap in time. Returns their positions in the
 // history in descending order, such as (7, 3), or (kNone, kNone) if there is no overlap. If it
-// finds several pairs, it returns the one that ends first in the history: (7, 3) rather than (9,
-// 1).
+// finds several pairs, it returns one whose greater position is lowest, so that the first error is
+// reported. For example, it returns (7, 3) rather than (9, 1).
 // REQUIRES: `order` contains the numbers 0 to history.size() - 1. The function reorders them.
 std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size_t>& order) {
   auto end_of = [&](size_t index) {

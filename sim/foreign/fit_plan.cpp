@@ -11,9 +11,9 @@
 namespace tally::sim {
 
 bool is_allowed(const System& system, FaultKind kind) {
-  // These three faults cannot be injected into a system other than Tally. LOST_WRITE and NEW_DISK
-  // depend on the format of Tally's files. FALSE_ALARM, a false report that a node has died,
-  // depends on how Tally watches its connections.
+  // These three faults work only for Tally with one Raft group. LOST_WRITE and NEW_DISK depend on
+  // the format of Tally's files. FALSE_ALARM, a false report that a node has died, depends on how
+  // Tally watches its connections.
   const bool needs_tally = kind == LOST_WRITE || kind == NEW_DISK || kind == FALSE_ALARM;
   return !needs_tally && system.survives(kind);
 }

@@ -13,9 +13,9 @@ bool is_allowed(const System& system, FaultKind kind);
 // Adapts `params` to the system under test. Switches off the kinds of faults that the system does
 // not allow. Also calls System::adjust(), in which the system can change any other parameter.
 void fit_params(const System& system, Params& params);
-// Returns the default parameters, which apply wherever a scenario sets no value. They describe a
-// run without faults. The defaults are adapted to the system that a run with the parameters `run`
-// tests (see fit_params()). Only Tally with one Raft group needs no such changes.
+// Returns the default parameters, which describe a run without faults. They apply wherever a
+// scenario sets no value. The defaults depend on the system under test, so the function uses `run`
+// to find out which system that is, and adapts them with fit_params() if necessary.
 Params calm_params_for(const Params& run);
 // Adapts a random fault plan to the system under test, in two ways:
 // - Removes the faults that the system does not allow.

@@ -144,9 +144,9 @@ class SystemNode {
   // the voters never change.
   virtual std::optional<std::vector<NodeId>> voters() const { return std::nullopt; }
 
-  // ---- Optional: commands of an administrator. The simulator gives these commands at random, in
-  // the same way as it injects faults, so each command has a FaultKind. To receive a command, make
-  // System::survives() return true for that FaultKind.
+  // ---- Optional: commands of an administrator, such as "take a snapshot now". Such commands can
+  // disturb a system, so the simulator treats them as faults, and injects them at random. All are
+  // off by default. To enable one, make System::survives() return true for its FaultKind.
 
   // Tells this node, which is the leader, to hand leadership over to the node `to`. Used for faults
   // of kind TRANSFER.

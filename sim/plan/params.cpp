@@ -133,9 +133,10 @@ void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& wo
                                   swarm.one_of("workload.session_timeout_ms", {3, 20, 1000}));
   workload.set_session_idle_ms(swarm.one_of(
       "workload.session_idle_ms", {workload.session_timeout_ms() / 2, 100'000'000, 100'000'000}));
-  // Some runs allow only two open sessions per client, but only if the session timeout is short.
-  // The reason is that a client that repeats its request for a session can get an extra session,
-  // which it never uses. With a long timeout, these unused sessions would soon fill all places.
+  // Some runs limit the total number of open sessions to twice the number of clients. This needs a
+  // short session timeout. A client that repeats its request for a session can get an extra
+  // session, which it never uses. With a long timeout, these unused sessions would soon fill all
+  // places.
   const int64_t few =
       workload.session_timeout_ms() <= 20 * election_ms ? 2 * workload.clients() : 1000;
   workload.set_sessions_max(swarm.one_of("workload.sessions_max", {few, 1000, 1000}));

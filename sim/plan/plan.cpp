@@ -335,8 +335,8 @@ bool is_certain(const Fault& fault, const Params& params) {
   if (fault.kind() == BRIDGE) {
     return fault.peer_size() > 0 && fault.peer_size() < params.nodes() - 1;
   }
-  // Damaging an empty disk has no effect, and the target's disk may still be empty. But if the
-  // fault also crashes the node, then at least the crash is sure to happen.
+  // A fault that only damages stored data may have no effect, because the disk may still be empty.
+  // So such a fault counts as certain only if it also crashes the node.
   if (traits.damages) return takes_down(fault);
   return traits.certain;
 }
@@ -367,9 +367,9 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   std::vector<std::pair<uint64_t, int64_t>> drawn;
   for (int64_t node = 1; node <= params.nodes(); ++node) drawn.emplace_back(bits(node - 1), node);
   std::sort(drawn.begin(), drawn.end());
-  // Choose all nodes in half of the runs, and otherwise a bare majority, such as 3 of 5. Exception:
-  // if extra nodes (spares) may join the group during the run, always choose all nodes, because the
-  // final members are not known yet.
+  // Decide how many nodes to heal: all of them in half of the runs, and otherwise a bare majority,
+  // such as 3 of 5. If spare nodes may join the group during the run, always heal all nodes,
+  // because we cannot know yet which nodes will form a majority.
   const bool all = bits(kAllHealedKey) % 2 == 0 || params.spares() > 0;
   const size_t count = all ? drawn.size() : drawn.size() / 2 + 1;
   std::vector<int64_t> healed;

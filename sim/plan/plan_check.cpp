@@ -123,8 +123,8 @@ bool overlap(Role a, Role b) {
   const auto has_leader = [](Role role) {
     return role == LEADER || role == LEADER_MAJORITY || role == LEADER_MINORITY;
   };
-  // Equal roles select the same nodes. RANDOM_FOLLOWER is the exception, because two random choices
-  // can give different followers.
+  // Naming a role twice selects the same nodes twice, except that RANDOM_FOLLOWER can pick a
+  // different follower each time. Two different roles overlap if both include the leader.
   return (a == b && a != RANDOM_FOLLOWER) || (has_leader(a) && has_leader(b));
 }
 
@@ -150,8 +150,9 @@ PlanError role_error(const Fault& fault, const std::string& field, Role role,
 bool leaves_nobody(const Fault& fault, const std::set<int64_t>& nodes, const Params& params) {
   const FaultKind kind = fault.kind();
   const FaultScope scope = traits_of(kind).scope;
-  // Some kinds of faults act on the network links between their targets and the nodes in `peer`.
-  // This is true if, for this kind, an empty `peer` means "all other nodes".
+  // A network fault, such as a partition, has two sides: the nodes in `target` and the nodes in
+  // `peer`. For most kinds of network faults, an empty `peer` means "all other nodes". Check
+  // whether this fault is of such a kind.
   const bool from_the_rest = (scope == FaultScope::kCut || scope == FaultScope::kLink) &&
                              has_field(kind, "peer") && kind != BRIDGE;
   return from_the_rest && fault.peer_size() == 0 && !fault.clients() && params.nodes() > 1 &&

@@ -398,12 +398,12 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   Params base = scenario.swarm() ? draw_params(seed) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;
-  // The parameters in `base` suit Tally with counters as its state machine. Adapt `base` if the run
-  // tests another system or another state machine. Then combine the parameters again, so that the
-  // scenario and the --set options still override `base`.
+  // The default or random parameters in `base` are meant for testing Tally with counters. Adjust
+  // them if this run tests another system or state machine.
   const std::unique_ptr<System> system = make_system(spec.params);
   if (system != nullptr) fit_params(*system, base);
   if (!has_counters(spec.params)) fit_to_larger_state(base);
+  // `base` may have changed. Apply the scenario's values and the --set options on top of it again.
   combine_params(base, scenario, assignments, spec.params);
   error = params_error(spec.params);
   if (error.empty() && spec.params.groups() > 1 && !has_counters(spec.params)) {

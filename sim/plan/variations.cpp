@@ -174,7 +174,7 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
 // The end of the run, from `calm_from_ms` on, should be free of faults, so that the cluster can
 // commit entries. This function shortens a fault of the scenario to end by then. For example, a
 // node that the scenario leaves down for ever is started again. A fault that waits for a condition
-// may end later, but lasts for at most half of kCalmTimeouts.
+// may end later, but lasts for at most kCalmTimeouts / 2 election timeouts.
 void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   Trigger& trigger = *fault.mutable_trigger();
   int64_t length_ms = calm_from_ms - trigger.at_ms();

@@ -26,8 +26,8 @@ std::span<const std::string_view> scenario_texts();
 // REQUIRES: make_run_spec() accepts `scenario`.
 Scenario vary(const Scenario& scenario, uint64_t seed);
 
-// Returns true if the run with this seed is based on a scenario file, instead of being fully
-// random. This is the case for one seed in four.
+// Returns true if a random run with this seed should be based on a scenario file, instead of being
+// fully random. This is the case for one seed in four.
 bool is_variation(uint64_t seed);
 
 // Chooses a file from scenarios/ at random. Returns its scenario with small random changes and

@@ -228,10 +228,9 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Part
   if (fingerprint(capsule) == fingerprint(result)) return ReplayOutcome::kReproduced;
   if (result.verdict != RunResult::Verdict::kOk) return ReplayOutcome::kDiverged;
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());
-  // The replay has passed all checks. This proves that the failure is gone only if the replay
-  // matched the recorded run up to and including the start of the first fault. Otherwise, it has
-  // tested another situation. (If the recorded run had no faults, any passing replay is accepted:
-  // `first_fault` is then 0, and events are numbered from 1.)
+  // The recorded run failed, but its replay has passed. This does not always mean that the bug is
+  // fixed. If the two runs already differed when the first fault was injected, then the replay has
+  // tested a different situation. (If there were no faults, any passing replay counts as a fix.)
   const bool another_run = !parting.same && parting.first <= first_fault;
   return another_run ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
 }

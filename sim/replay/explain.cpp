@@ -254,12 +254,12 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
   return repeat;
 }
 
-// Returns true if the same line has already been shown twice since the last fault or change of
-// leadership. The caller hides such repeats. But a line about a request that made the run fail must
-// not be hidden just because two harmless requests had the same text. So the lines about failing
-// requests have their own count.
+// Returns true if a trace line should be hidden because it has already been shown twice. The count
+// starts again after each fault or change of leadership.
 bool is_exact_repeat(const std::vector<Named>& named, const Story::Line& line, Deeds& deeds) {
   if (is_landmark({}, line)) deeds.clear();
+  // Count the lines about requests that made the run fail separately. Otherwise, such an important
+  // line could be hidden as a repeat of harmless lines with the same text.
   return ++deeds[{is_named(named, line) ? "involved " + line.who : line.who, line.text}] > kTold;
 }
 

@@ -35,9 +35,9 @@ struct Outline {
   // The total number of trace lines about the events that led to the violation, including those
   // that were left out of `lines`. 0 if there was no violation.
   size_t past_count = 0;
-  // Like `past_count`, but without the unimportant lines before the first fault. Before that fault,
-  // only the most recent election and the requests involved in the violation are important. 0 if
-  // there was no violation.
+  // How many of the trace lines that led to the violation are worth showing. Lines from before the
+  // first fault do not count, unless they describe the last election before that fault or a request
+  // involved in the violation. 0 if there was no violation.
   size_t relevant_count = 0;
 };
 

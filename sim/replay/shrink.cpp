@@ -36,11 +36,10 @@ constexpr uint64_t kOtherSeeds = 24;
 // disappear merely by chance, so up to this many other seeds are tried to bring it back. This limit
 // is for runs that are already small. They take little time, so it is higher than kOtherSeeds.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
-// A large simplification, such as removing half of the operations, can make a run's failure
-// disappear by chance. Another seed may bring the failure back by chance, too.
-//
-// These retries may simulate about kEventsForSeeds events in total, such as 50 seeds for a run of
-// 4,000 events. The number of seeds allowed is always between kOtherSeeds and kOtherSeedsMax.
+// When a failing run is simplified, it may stop failing by pure chance. The simplified run is then
+// retried with other seeds. Short runs are cheap, so they get more retries: the number of retries
+// is kEventsForSeeds divided by the number of events in the run, but at least kOtherSeeds and at
+// most kOtherSeedsMax.
 constexpr int64_t kEventsForSeeds = 200'000;
 constexpr uint64_t kOtherSeedsMax = 80;
 // One way to simplify a failing run is to remove clients. This changes all random choices, so the
@@ -64,9 +63,9 @@ constexpr size_t kManyOperations = 8;
 // later requests mention. It is slow, because it repeats the run once for each number that might be
 // a log index. So it is skipped if the run has more than this many operations.
 constexpr size_t kOperationsForIndexesMax = 64;
-// While a failing run is being simplified, time is divided into intervals of this length (the
-// parameter steady_ms). Within one interval, all messages on a network link get the same random
-// delay. Without this, removing one message would change the delays of all later ones.
+// While a failing run is being simplified, time is divided into intervals of this many milliseconds
+// (the parameter steady_ms). Within one interval, all messages on a network link get the same
+// random delay. Without this, removing one message would change the delays of all later ones.
 //
 // The interval must be much shorter than every timeout. Otherwise, a message could time out, be
 // resent within the same interval, and get the same long delay again.
@@ -345,8 +344,7 @@ class Shrinker {
 
   // Tries to keep each network link's delay constant for a while (the parameter steady_ms).
   // Normally, each message draws its own random delay. Removing even an irrelevant operation then
-  // changes all later delays, which can hide the failure. With constant delays, such an operation
-  // can be removed safely.
+  // changes all later delays, which can hide the failure. Constant delays make this less likely.
   //
   // Switching to constant delays may itself hide the failure, so the function tries other seeds.
   void steady_delays() {
@@ -573,11 +571,12 @@ class Shrinker {
     accept_change([](RunSpec& spec) { spec.params.mutable_workload()->set_keys_max(1); });
   }
 
-  // If the clients still choose their operations at random, gives them a fixed list of operations
-  // instead. Later steps can then remove operations one by one.
+  // Tries to give the clients a fixed list of operations, if they still choose them at random.
+  // Later steps can then shorten the run by removing operations from the list.
   //
-  // A fixed list changes the timing a little, which can hide the bug. So this function retries the
-  // change that make_data() had to undo, now on a smaller run and with other seeds.
+  // A fixed list changes the timing a little, which can hide the bug. So the first attempt, in
+  // make_data(), may have failed. This function tries again with the smaller run, and also with
+  // other seeds.
   void list_operations() {
     if (!best_.operations.empty() || best_.params.workload().clients() == 0) return;
     step_ = "operations";
@@ -830,9 +829,8 @@ class Shrinker {
     candidate.params.set_groups(best_.params.groups());
     candidate.params.set_duration_ms(duration_ms);
     candidate.params.set_steady_ms(best_.params.steady_ms());
-    // A run counts as a hang when it exceeds event_count_max. To detect hangs quickly, run() may
-    // have lowered this limit to kHangEvents. The reset above has replaced it with the higher
-    // default, so restore the low limit.
+    // If the failure is a hang, keep the current limit on the number of events. Every trial run
+    // that hangs continues until this limit, so the higher default limit would waste time.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
     // With its parameters reset to their defaults, the run may no longer fail. Another seed may
@@ -924,9 +922,9 @@ class Shrinker {
       if (best_.plan[position].clients()) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_clients(); });
       }
-      // A network fault acts on the links between the nodes in `target` and those in `peer`. An
-      // empty `peer` means all other nodes, which is shorter to describe. Skip MESSAGES faults:
-      // they would then disturb the messages to all receivers, which makes the fault bigger.
+      // Try to drop the fault's list of peers. For example, "cut n1 off from n2 and n3" becomes the
+      // simpler "cut n1 off from everyone". Do not try this for a fault that disturbs selected
+      // messages (MESSAGES), because it would then disturb more of them.
       if (best_.plan[position].kind() != MESSAGES) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_peer(); });
       }

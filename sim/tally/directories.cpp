@@ -54,9 +54,9 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // Drop the message if the receiver's disk was replaced while the message was in flight. A host
   // with a new disk runs a new node, and the connections to the old node are all closed.
   if (sent_at < receiver.disk_since) return false;
-  // If the sender's disk was replaced while the message was in flight, the message came over an old
-  // connection. Such a connection counts as open until the receiver learns of the new disk. So
-  // deliver the message only if the receiver does not know the new directory id yet.
+  // The sender has lost its disk since it sent this message, and a new node has replaced it. In a
+  // real network, the message could still arrive over the old node's connection. So deliver it,
+  // unless the receiver has already heard of the new node and would have closed that connection.
   if (sent_at < sender.disk_since) {
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());

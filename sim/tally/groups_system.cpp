@@ -88,16 +88,15 @@ class GroupNode final : public SystemNode, private Clock, private Network {
   }
 
   // Passes a client's request to the node.
-  //
-  // The node requires a key with each increment, to detect duplicates. Stored keys make snapshots
-  // larger, so these keys expire after only 1 ms. That is safe here: only forwarding between nodes
-  // could duplicate an increment, and increments are never forwarded.
   void request(SystemRequest request) override {
     ClientRequest message{
         .request_id = request.number, .forward = request.is_read, .operation = {}};
     if (request.is_read) {
       message.operation = QueryRequest{.query = std::move(request.bytes)};
     } else {
+      // The node requires an idempotency key to detect duplicate requests, so make one up. Only
+      // forwarding could create duplicates here, and increments are never forwarded. So the key can
+      // safely expire after 1 ms, which keeps snapshots small.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),
                                              .command = Bytes::passing(request.bytes)};

@@ -62,11 +62,11 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
     if (!vote->granted) node.told_term = std::max(node.told_term, vote->term);
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
-    // While a node still hears from its leader, a vote request normally does not raise the node's
-    // term (thesis §4.2.3). It does so only if the leader has evidently given up its role:
-    // - The sender is the leader itself (`leader`, or `arrived_from` if the node has not handled
-    //   that leader's message yet).
+    // A node with a working leader ignores vote requests and their terms (thesis §4.2.3). The
+    // exception is a request that shows that the leader has given up its role:
+    // - The leader itself is asking for votes, so it has become a candidate again.
     // - A leader has asked the sender to take over.
+    // A leader whose message has only just arrived (`arrived_from`) also counts as the leader.
     const bool counts = from == node.leader || from == node.arrived_from ||
                         asked_for_.contains({from, request->term});
     if (counts && !request->pre_vote) node.told_term = std::max(node.told_term, request->term);

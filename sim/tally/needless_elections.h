@@ -90,13 +90,12 @@ class NeedlessElections {
     // one with the highest term counts.
     NodeId arrived_from;
     Term arrived_term;
-    // A leader's message may be waiting for the node to handle it (see arrived_from). This is true
-    // if the node has meanwhile learned that this leader has stopped running.
+    // True if the node was told that the leader `arrived_from` has died since its message arrived.
+    // The message then does not count as a sign that the leader is alive.
     bool is_arrived_gone = false;
-    // The highest term in the messages that have arrived since the node's previous step. A term
-    // above the node's own shows that its leader is out of date, which allows the node to vote for
-    // another one. Vote requests usually do not raise this value, because a node with a live leader
-    // ignores them (see on_receive()).
+    // The highest term in the messages that the node is about to handle. If this term is higher
+    // than the node's own, the node's leader is out of date, so the node is free to vote for a new
+    // leader. Most vote requests are not counted here (see on_receive()).
     Term told_term;
     // Used only while this node is the leader. Holds the time of the last contact with each
     // follower, by the leader's clock. When a follower answers a message, the time at which that
@@ -109,13 +108,14 @@ class NeedlessElections {
     // bit 1 << N. A member that is missing from the mask has just joined. Used only while the node
     // leads.
     uint32_t members = 0;
-    // A copy of `full` from the end of the leader's previous step. A leader must refuse writes if
-    // too many disks are full. But it decides this before it handles the answers that have just
-    // arrived, so its decision must be checked against this older value.
+    // A bit mask of the followers with a full disk, like `full`, but without the news from answers
+    // that have only just arrived. A leader must refuse writes if too many disks are full, but it
+    // cannot be blamed for ignoring answers that it has not read yet.
     uint32_t full_before = 0;
-    // The followers that have reported a damaged log since this node became leader, with bit 0 for
-    // node 1. A leader ignores a follower's answers until the damage is repaired, but this class
-    // cannot see when that happens. So it lets the leader either count or ignore these followers.
+    // The followers that have reported a damaged log to this leader, with bit 0 for node 1. A
+    // leader steps down if too few followers answer it, and ignores followers that are under
+    // repair. We cannot see when a repair ends. So if the leader needs these followers for a
+    // quorum, we allow it either to stay or to step down.
     uint32_t damaged = 0;
     // The node's disk writes that are not durable yet, oldest first. Raft numbers its writes, and
     // each pair holds a write's number and its start time on the node's clock. This class checks

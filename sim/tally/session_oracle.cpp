@@ -80,18 +80,20 @@ void SessionOracle::remove_expired() {
   for (const auto& [name, key] : keys_) due_ = std::min(due_, key.forgotten_at);
 }
 
-// Returns true if the nodes should accept the new idempotency key in `command`. The nodes store a
-// limited number of keys, and one client address must not use up all the room. So an address must
-// have fewer keys than its own limit, and fewer keys than there are free places left. Requests that
-// only ask "was my command executed?" also store keys. An address has a separate quota for these.
+// Returns true if the nodes should have room to store the new idempotency key in `command`. The
+// room is limited, both in total and for each client IP address.
 bool SessionOracle::has_room_for(const LogCommand& command) const {
   if (keys_.size() >= command.key_count_max) return false;
   if (command.origin == Origin(0)) return true;
+  // Count the keys that are already stored for this address. Commands and questions ("was my
+  // command executed?") have separate quotas, so count only the keys of the same kind.
   const auto held =
       static_cast<uint64_t>(std::count_if(keys_.begin(), keys_.end(), [&](const auto& each) {
         return each.second.origin == command.origin &&
                each.second.is_question == command.command.empty();
       }));
+  // The second condition stops one address from filling all the remaining room. For example, an
+  // address that has 100 keys gets another one only if there is room for more than 100.
   return held < command.origin_key_count_max && held < command.key_count_max - keys_.size();
 }
 

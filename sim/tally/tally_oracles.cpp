@@ -76,9 +76,9 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const Media before = std::move(watched.media);
-  // The restarted node must still have the last term and vote that it made durable. If disk damage
-  // destroyed them earlier, expect the term and vote from before the damage. The node may have
-  // these again, because its disk may have been restored from an undamaged copy.
+  // A restarted node must remember the last term and vote that it made durable. If disk damage has
+  // erased them, the node must either report the loss or have the old values back, for example from
+  // a backup. So in that case, compare with the values from before the damage.
   const HardState& promised = watched.votes_lost ? watched.lost.hard_state : before.hard_state;
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
   // term. There is one exception. If disk damage has destroyed the vote, the node's repair stores
@@ -254,9 +254,9 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
 const TallyOracles::Watched& TallyOracles::watched_as(const Member& member) const {
   const Watched& newest = nodes_[member.id.value() - 1];
   for (const Watched& earlier : newest.earlier) {
-    // `earlier` is a node that ran on this host until it lost its disk. The directory id tells
-    // whether `member` means this node. The id 0 stands for the host's very first node, which this
-    // loop visits first.
+    // Each node that has run on this host had its own data directory, so search by directory id.
+    // The group's original members are listed with the id 0. For them, return the first node in the
+    // loop, which is the oldest.
     if (member.directory_id == 0 || member.directory_id == earlier.directory_id) return earlier;
   }
   return newest;
@@ -274,12 +274,11 @@ void TallyOracles::undamaged(const TallyHost& host, const std::string& message) 
           fmt::format("{}: {}", name_of(host), message));
 }
 
-// Called when disk damage has made the node forget its votes. Removes the votes that nobody relies
-// on from our record, `watched.votes`.
+// Called when disk damage has made a node forget its votes. Allows the node to vote again in terms
+// in which it was a candidate, provided that no other node has reached those terms.
 //
-// For example, the node has voted for itself in term 5, while all other nodes are still in term 4.
-// No other node has reached term 5, so it is not a violation if the node later votes for another
-// candidate in term 5.
+// Voting twice in a term is normally a violation, because it could elect two leaders. But here
+// no other node can have voted for the node or followed it, so nobody relies on its vote.
 void TallyOracles::forget_candidacy(const TallyHost& host, Watched& watched) {
   Term reached;
   for (const Watched& other : nodes_) {
@@ -671,10 +670,11 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
   }
 }
 
-// Checks that a quorum has voted for this new leader. The check is skipped until the members change
-// or a node loses its disk. With fixed voters, any two quorums share a voter. So a second leader
-// would need a node that votes twice in a term, and check_vote_shown() detects that.
+// Checks that a quorum has voted for this new leader.
 void TallyOracles::check_elected(const TallyHost& host, const Watched& watched) {
+  // Skip the check until the members change or a node loses its disk. Until then, the voters are
+  // fixed. So a term can have two leaders only if a node votes twice in it, and check_vote_shown()
+  // already detects that.
   const bool is_first_group = std::all_of(nodes_.begin(), nodes_.end(),
                                           [](const Watched& each) { return each.earlier.empty(); });
   if (watched.members_at.size() == 1 && is_first_group) return;

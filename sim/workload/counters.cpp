@@ -19,8 +19,8 @@ namespace tally::sim {
 namespace {
 
 // An increment by this amount brings a counter close to the limit of int64_t. The amount must be a
-// multiple of the other amounts (1, 10 and 100). Otherwise, the linearizability checker cannot use
-// its fast search, and its slow search might not reach a verdict.
+// multiple of the other amounts (1, 10 and 100). The linearizability checker's fast search works
+// only if each amount divides the next larger one. Its slow search might not reach a verdict.
 constexpr int64_t kEdgeDelta = 9'223'372'036'854'775'800;
 
 // The kinds of random choices that this workload makes, such as the size of an increment (kDelta).
@@ -35,8 +35,8 @@ enum Aspect : uint64_t {
   kBounded = 10,
   kEdge = 11,
 };
-// A fake client number, too high for any real client. The random function bits() needs a client
-// number, but some random choices belong to no client, such as the bounds of a counter.
+// A fake lane number, too high for any real lane. The random function bits() needs the number of a
+// client's lane, but some random choices belong to no client, such as the bounds of a counter.
 constexpr uint64_t kNameKey = 1'000'000;
 
 Increment increment_of(const ClientOperation& operation) {

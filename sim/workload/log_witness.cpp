@@ -251,8 +251,8 @@ void LogWitness::check_command(const OperationId& id, const Ending& expected, Or
 void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
                        RunResult& /*result*/) {
   if (oracles.violation()) return;
-  // Sort the queries by how far the answering node had applied the log. Queries with the same
-  // applied index have seen the same state, so sort them by start time. Their order then agrees
+  // Sort the queries by the index of the last log entry that their answer includes. Queries with
+  // the same index have seen the same state, so sort them by start time. Their order then agrees
   // with real time.
   std::sort(queries_.begin(), queries_.end(), [](const Seen& a, const Seen& b) {
     return std::tuple(a.ending.index, a.ending.invoke_ns, a.id) <

@@ -111,9 +111,9 @@ class RecordsModel final : public StateMachine {
       }
       std::istringstream stream(plain);
       stream >> verb >> table;
-      // Read the record's ID and the optional version, as in "put hosts h1@7". A request may have a
-      // selector instead of an ID, as in "put hosts {env = a}@7". The selector was removed above,
-      // so the next word is then just "@7". Without a version, there is no word to read.
+      // The next word has the form "id" or "id@version", as in "put hosts h1@7". A request may have
+      // a selector in braces instead of the id, as in "put hosts {env = a}@7". In that case, read a
+      // word only if a version follows the braces.
       if (begin == std::string_view::npos || text.substr(end + 1).starts_with('@')) stream >> id;
       const size_t at = id.find('@');
       if (at != std::string::npos) version = std::stoull(id.substr(at + 1));

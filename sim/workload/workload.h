@@ -58,7 +58,7 @@ struct Ending {
   int64_t invoke_ns = 0;
   std::optional<int64_t> return_ns = {};
   // For a command: the index of its log entry. For a read: the index of the last entry that the
-  // node had applied when it answered (see ClientResponse::index).
+  // answer takes into account (see ClientResponse::index).
   LogIndex index = {};
   // What the state machine has answered.
   std::string reply = {};

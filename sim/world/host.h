@@ -257,9 +257,9 @@ class Host : public tally::Clock, private SimDiskHost {
   const HostEnv env_;
   SimDisk disk_;
   std::string refusal_;
-  // A node may not notice damage to its disk until it restarts, and looks healthy until then. This
-  // is the value that start_count() has after that restart. 0 if the disk is undamaged, or if the
-  // node has recovered from the damage.
+  // The number of the start at which the node can notice that its disk is damaged. For example, if
+  // the disk is damaged after the node's 2nd start, this is 3. Until then, the node may look
+  // healthy. 0 if the disk is undamaged, or if the node has recovered from the damage.
   uint64_t damage_shows_at_ = 0;
   // An old copy of the disk, made by copy_disk(). A fault of kind OLD_COPY later puts it back. A
   // fault of kind NEW_DISK discards it, because the host then runs a new node, to which the copy

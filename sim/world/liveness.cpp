@@ -85,15 +85,14 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  // Check whether the undamaged nodes can elect a leader. Either of two tests is enough:
-  // - are_quorum(): they form a majority, no matter which node's list of members is used. This test
-  //   can fail just because a removed node still has an outdated list.
-  // - are_able(): one candidate could get a majority according to its own list.
+  // Check whether the undamaged nodes can elect a leader. are_quorum() alone is too strict: it
+  // requires a majority in every node's list of members, even in the outdated list of a removed
+  // node. So it is also enough if some candidate could win an election (are_able()).
   if (env_.oracles.are_quorum(whole) || are_able()) {
-    // Do not demand progress from nodes that have failed to start or cannot be repaired. If disk
-    // damage has erased a node's term and vote, its repair needs an answer from every other node.
-    // `all` is true if that is possible: no node is left out, and all others are undamaged.
+    // A node that has lost its term and vote can be repaired only with the help of all other nodes.
+    // `all` is true if every node takes part in this phase, and only one of them is damaged.
     const bool all = healed_.size() == env_.hosts.size() && whole.size() + 1 == env_.hosts.size();
+    // Do not demand progress from nodes that have failed to start or cannot be repaired.
     std::erase_if(healed_, [&](uint32_t number) {
       const Host& host = *env_.hosts[number];
       return !host.has_node() || (host.status().votes_lost && !all);
@@ -287,11 +286,11 @@ bool LivenessPhase::are_able() const {
   return false;
 }
 
-// Returns true if the leader is working through a backlog of requests: it has committed entries
-// that were appended after the last call of wait_for_work(), and more are waiting.
+// Returns true if the leader is busy rather than stuck: it has committed new entries while we were
+// waiting, and still has more to commit. The caller then grants extra time, but only once.
 //
-// A backlog builds up when clients keep repeating their requests. The simulator tests the cluster
-// by sending one more request. A backlog delays this request, although the nodes work correctly.
+// Such a backlog builds up when clients keep repeating their requests. It can make a correct
+// cluster miss its deadline.
 bool LivenessPhase::has_backlog() const {
   const Host* leads = leader();
   if (leads == nullptr) return false;
@@ -318,11 +317,11 @@ void LivenessPhase::on_deadline() {
   const bool has_stayed =
       leads != nullptr && leads->id() == leader_ && leads->status().term == leader_term_;
   if (has_better_voter()) {
-    // A voter has a higher priority than the leader that we recorded, and should take over. Keep
-    // waiting while there is still time for this:
-    // - If the leader is unchanged, check again later (kStay).
-    // - Otherwise, wait until all nodes have caught up with the new leader (kEqual).
+    // The leader should hand leadership over, because another voter has a higher priority. This can
+    // take a while, so report a violation only after a time limit.
     if (env_.queue.now() < *equal_since_ + timeout_max() * kPriorityTimeouts) {
+      // If the leader is still the same, check again later. Otherwise, first wait until all nodes
+      // have caught up with the new leader.
       return set_goal(has_stayed ? Goal::kStay : Goal::kEqual);
     }
     env_.oracles.violate(

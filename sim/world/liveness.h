@@ -136,9 +136,9 @@ class LivenessPhase {
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // A leader must hand leadership over to a voter with a higher priority within a limited time.
-  // That time is measured from this moment, at which all running nodes first had the same log and
-  // the same state. nullopt if they have not got there yet.
+  // When all running nodes first had the same log and state, or nullopt if that has not happened
+  // yet. From then on, no voter needs to catch up before it can lead. So the time limit for handing
+  // leadership over to a voter with a higher priority starts then.
   std::optional<VirtualTime> equal_since_;
 };
 

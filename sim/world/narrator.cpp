@@ -14,7 +14,7 @@ namespace {
 // Returns what a successful answer contains.
 std::string value_in(const ClientResponse& response, const Workload& workload) {
   // Two kinds of requests get only a log index as their answer, with an empty `reply`: opening a
-  // session, and asking the leader for a read index.
+  // session, and asking a node for a read index.
   if (response.reply.empty()) return fmt::format("{}", response.index.value());
   return workload.reply_text(response.reply);
 }
@@ -218,8 +218,8 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   if (const auto* request = std::get_if<ClientRequest>(&packet.message)) {
     const std::string text = request_text(*request, workload_);
     requests_[{packet.from.value(), request->request_id}] = text;
-    // Write a trace line only if a client has sent the request. A node only forwards requests, and
-    // step() already writes a line for that.
+    // Write a trace line only for requests that come directly from a client. When a node forwards a
+    // request to the leader, the trace already shows this in a line about that node.
     if (!is_client(packet.from)) return;
     // The lowest bits of a request id hold the number of the attempt: 1 for the first attempt, and
     // 2 or more for a retry.
@@ -236,9 +236,9 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
-  // The trace says if a node has answered a read from its own state. A node that only passes on the
-  // leader's answer must first have received that answer. Its list of received messages (`causes`)
-  // then contains the text "answer: ... to <request>". So check that this text is absent.
+  // Record whether the node has answered a read from its own data, so that the trace can show this.
+  // The node may instead be passing on the leader's answer. In that case, the text about the
+  // messages that it has just received (`causes`) contains "to <request>".
   node.read |=
       request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
 }

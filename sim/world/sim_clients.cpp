@@ -477,9 +477,10 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (!has_sessions_ && !probe_done_) {
-        // This client is the prober, whose command tests whether the nodes can still commit. The
-        // command has not succeeded, so try a new one. Without sessions, the nodes cannot recognise
-        // a repeated command, so resending the old one could execute it twice.
+        // The last client tests whether the nodes can still commit, and has had no success yet.
+        // Normally it would keep resending its command. But the nodes in this run cannot detect
+        // duplicates, and might execute the command twice. So start a separate command, which may
+        // take effect in addition to the old one.
         begin_probe();
       }
     }

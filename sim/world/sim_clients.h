@@ -75,11 +75,11 @@ class SimClients {
   // Begins the next operation in one lane (simulated thread) of the client. If a restart of the
   // client has interrupted the lane's previous operation, this function continues that one instead.
   void on_operation(uint32_t client, uint64_t lane);
-  // Call this when a client's timer event arrives. Returns true if the client's deadline has come.
+  // Call this when a client's timer event arrives. Returns true if it is time to wake the client.
   // The caller must then call on_timer().
   //
-  // Returns false if a newer timer event has replaced this one. Also returns false if the client
-  // has postponed its deadline, after scheduling an event for the new deadline.
+  // Returns false if the event is out of date: a newer event has replaced it, or the client now
+  // wants to wake later. In the second case, this function schedules an event for the later time.
   bool take_timer(uint32_t client, uint64_t generation);
   void on_timer(uint32_t client);
 
@@ -184,9 +184,11 @@ class SimClients {
   Bytes command_of(const Lane& lane) const;
   Client::Execute as_request(SimClient& client, Lane& lane);
   void guess_session(uint32_t client, const Lane& lane);
-  // Returns true if `lane.operation` is still waiting for a session, and has not sent its command
-  // yet. This happens only if the client is going to restart during the operation (RESUMED). The
-  // client must then know its session in advance, to repeat the command in it after the restart.
+  // Returns true if the lane is still opening a session, and has not sent its command yet.
+  //
+  // Only RESUMED operations have this extra step. They test a client that sends a command,
+  // restarts, and then repeats the command or asks for its outcome. Both requests must use the same
+  // session (SimClient::kept_session). So the lane first opens it, unless it is already open.
   static bool opens_session(const Lane& lane) {
     return lane.operation.manner() == ClientOperation::RESUMED && lane.numbered.sequence == 0;
   }

@@ -121,8 +121,9 @@ enum class DiskAspect : uint8_t {
   // Chooses the size that a file has after a crash. The random number is computed from the serial
   // number of the file's oldest unsynced change.
   kCrashSize,
-  // Chooses how many unsynced changes to the directory survive a crash. The random number is
-  // computed from the serial number of the oldest of these changes.
+  // A crash can undo recent changes to the directory, such as creating or renaming a file. This is
+  // the choice of how many unsynced changes survive. `ordinal` is the serial number of the oldest
+  // one, so that each crash gets a new random number.
   kCrashNames,
 };
 
@@ -141,13 +142,13 @@ class SimDiskHost {
   // - `key`: the number of the sector if the choice is about one, and otherwise 0.
   virtual uint64_t disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect,
                              uint64_t key) = 0;
-  // Lets the simulator inject a crash just before a disk call is executed, or just after it has
-  // completed. To do so, this function calls SimDisk::freeze(). In the first case, the disk call is
-  // never executed. In the second case, its result is never reported.
+  // Gives the host a chance to crash in the middle of a disk call. SimDisk calls this function just
+  // before it executes the call, and again just before it reports the result. To crash, the host
+  // calls SimDisk::freeze(). In the first case, the disk call is never executed. In the second
+  // case, it has taken effect, but the node never learns the result.
   //
-  // `file` is the name of the affected file. It is empty:
-  // - before and after sync_directory(), and
-  // - after create(), rename() and remove().
+  // `file` is the name of the affected file. It is always empty for sync_directory(). It is also
+  // empty once create(), rename() or remove() has completed.
   virtual void disk_point(DiskPoint point, std::string_view file) = 0;
   // Called after a successful sync, once for each write that the sync has made durable, in the
   // order of the writes. It is not called for unsynced writes that happen to survive a crash. Use

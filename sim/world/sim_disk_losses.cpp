@@ -55,9 +55,9 @@ void SimDisk::settle(File& file, uint64_t covered) {
   for (; count < file.dirty.size() && file.dirty[count].ordinal < covered; ++count) {
     const Dirty& dirty = file.dirty[count];
     resized = resized || dirty.size_after != file.media.size();
-    // Faults damage only the bytes before newest_offset, because damage in a file's newest write
-    // looks like a write that a crash has interrupted. This write may survive and become the newest
-    // one. So move newest_offset back to its start, if necessary.
+    // The simulator must not corrupt the last write to a file, because a node would mistake the
+    // damage for a write cut short by a crash. So it spares all bytes from newest_offset on.
+    // `dirty` may end up as the last write, so make sure that its bytes are spared too.
     file.newest_offset = std::min(file.newest_offset, dirty.offset);
     size_most = std::max(size_most, dirty.size_after);
     if (dirty.bytes == 0) continue;
@@ -305,9 +305,9 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // Faults damage only the bytes before newest_offset, where the file's newest write begins. The
-  // line above has erased that write, and we do not know where the previous write begins. So use 0,
-  // which keeps faults away from the whole file until it is written again.
+  // Protect the whole file from simulated corruption until it is written again. Normally only the
+  // last write is protected, because a node would mistake damage there for a write cut short by a
+  // crash. But we have just erased that write, and do not know where the one before it begins.
   files_[slot].newest_offset = 0;
 }
 

@@ -107,8 +107,9 @@ void SimNetwork::record(NetworkAspect effect) {
 }
 
 bool SimNetwork::is_forced(NetworkAspect aspect) const {
-  // An effect is "forced" if force() has requested it for this message. Only an encoded message can
-  // be corrupted. So a request to corrupt it (kCorrupt) is also a request to encode it (kCodec).
+  // The network converts only some messages to bytes (kCodec), and can corrupt only those. So a
+  // message must be converted whenever force() wants it corrupted. To answer for kCodec, therefore,
+  // look up kCorrupt.
   if (aspect == NetworkAspect::kCodec) aspect = NetworkAspect::kCorrupt;
   return (forced_mask_ >> static_cast<int>(aspect) & 1) != 0;
 }

@@ -100,7 +100,7 @@ class SimNetwork {
   void narrate(Narrator* narrator) { narrator_ = narrator; }
 
   // Replaces the seed from which the random delays and losses are computed. The simulator does this
-  // in the middle of a run, to see how else the run could have continued.
+  // in the middle of a run, to see how else the run could have continued (see RunSpec::redraw).
   void set_seed(uint64_t seed) { seed_ = seed; }
 
   // Makes the network lose, delay, duplicate or corrupt particular messages. `noise` lists these
@@ -219,7 +219,7 @@ class SimNetwork {
   // A request from force() to lose, delay or otherwise disturb one future message. It is removed
   // when that message is sent.
   struct Forced {
-    // The request ignores messages that are sent before this time, in microseconds.
+    // Only a message sent at this time or later can be affected. In microseconds.
     int64_t at_us;
     // The type of the message to affect, or nullopt for any type.
     std::optional<MessageType> type;

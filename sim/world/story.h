@@ -146,8 +146,8 @@ class Story {
   // Records that the current event involves `host`. An event normally belongs to one host or
   // client, but a fault may act on several hosts, and calls this for each of them.
   void touch(uint32_t host);
-  // Adds a line to the trace, and remembers that the current event has produced it. `who` says what
-  // the line is about: the name of a node or a client, or a word such as "fault".
+  // Stores a line of the trace as part of the current event. `who` says what the line is about: the
+  // name of a node or a client, or a word such as "fault".
   void add_line(VirtualTime at, std::string_view who, std::string_view text, bool is_fault,
                 std::vector<NoteKind> notes = {});
   // Records a message that has just arrived or was just lost. Sets its Message::event to the number

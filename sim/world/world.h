@@ -178,7 +178,7 @@ class World {
   // REQUIRES: RunSpec::explain is true.
   const Story& story() const { return *story_; }
   // Returns the result of a run that was aborted because a CHECK failed with this `message`. The
-  // result reports the failure as a violation, and names "check" as its source.
+  // result reports the failure as a violation, with "check" in Violation::oracle.
   RunResult result_of_failed_check(const std::string& message);
 
  private:

@@ -254,14 +254,13 @@ TEST(CheckerHandMade, AViolationComesDownToWhatContradicts) {
   // there is only one decrement. The checker must blame all three increments.
   const History three = parse_history("+1->1 [0,1]; +1->1 [4,5]; -1->0 [2,9]; +1->1 [6,7]");
   EXPECT_EQ(check_history(three, {}).culprits, (std::vector<size_t>{0, 1, 3}));
-  // The counter is 3, so an increment by 1 with the upper bound 5 should succeed. In this history,
-  // it is rejected ("rej"). The checker reports only this rejection as the culprit.
-  //
-  // `culprits_contradict` is true if the culprits alone prove the violation. Here it must be false:
-  // the proof also needs the other operations, which show that the counter was 3.
+  // The counter is 3, so adding 1 stays within the upper limit of 5. Yet the second operation tries
+  // this and is rejected ("rej"). The checker must report a violation.
   const History forced = parse_history("+3->3 [0,1]; rej+1<=5>=3 [5,6]; +2->5 [8,9]");
   const CheckResult late = check_history(forced, {});
   EXPECT_EQ(late.verdict, Verdict::kViolation);
+  // The checker blames only the rejected operation. It must not claim that this operation is
+  // impossible on its own: a rejection would be correct if the counter were 5.
   EXPECT_FALSE(late.culprits_contradict) << late.reason;
   // The four increments before the get leave the counter at 11, but the get returns 4. So the
   // checker must blame the get.

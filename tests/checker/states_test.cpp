@@ -127,8 +127,9 @@ size_t several_lead_up(int64_t last_invoke) {
 
 TEST(CheckerDirectedSteps, EqualOnesAreUsedTogether) {
   EXPECT_EQ(several_lead_up(0), 1u);
-  // The argument is the time at which the last of three +1 increments is invoked. Another increment
-  // depends on all three, and returns at time 10. So 10 is just in time, and 11 is too late.
+  // An operation saw the counter at 3 and returned at time 10. So all three +1 increments must have
+  // begun by then. If the third begins at time 10, the checker finds one valid order. If it begins
+  // at time 11, the checker finds none.
   EXPECT_EQ(several_lead_up(10), 1u);
   EXPECT_EQ(several_lead_up(11), 0u);
 }

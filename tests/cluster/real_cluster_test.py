@@ -389,9 +389,9 @@ def test_a_node_catches_up_through_old_lists_of_members():
         for node in (4, 5):
             cluster.join(node)
             cluster.ctl("members", "add", f"{node}={cluster.address(node)}")
-            # Node 3 must later receive the list of members without node 5 in an earlier message
-            # than the list with node 5. So put more log entries between the two lists than fit into
-            # one message. With a single client, 700 increments make 700 entries.
+            # Add 700 log entries, more than fit into one message. When node 3 catches up later, it
+            # then learns about nodes 4 and 5 from separate messages. In between, it does not know
+            # that its leader, node 5, is a member. That is the situation to test.
             cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.ctl("transfer", "5")
         cluster.start(3)
@@ -589,9 +589,9 @@ def test_members_changes_are_refused_with_a_reason():
         expect("could not go on" in said and f"node {down}" in said, said)
         said = cluster.ctl("members", "replace", str(up), new, code=3).stderr
         expect(f"Did you mean to replace node {down}?" in said, said)
-        # Restart the dead node with an empty data directory. It keeps its id, but counts as a new
-        # node, which must replace the old member. Do a dry run of this replacement with --plan. All
-        # three members would then be running, so the output must say that one of them may fail.
+        # The dead node comes back with an empty disk, so it must be added again in place of its old
+        # self. Ask for a dry run of this replacement (--plan). The plan must predict that the group
+        # can then survive one failure, because all three members will be running.
         shutil.rmtree(cluster.data(down))
         cluster.join(down)
         plan = cluster.ctl("--json", "members", "replace", str(down),
@@ -868,10 +868,10 @@ def test_a_full_disk_frees_what_it_can():
         flags = (*FAST, "--config", config.name)
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
-            # Write several log files, which the node can later delete to make room. The file system
-            # reserves some space for root, and this test runs as root, so it fills that reserve
-            # too. Freed space first refills the reserve, and only the rest counts as free. So the
-            # log files together must be larger than the reserve.
+            # Write several log files, so that the node can later make room by deleting them.
+            # Deleting just a little would not help: this test fills even the space that the file
+            # system reserves for root. The node sees no free space until it has deleted more than
+            # the size of that reserve.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
             # Before filling the disk, wait until the node has finished preparing its next log file,
             # wal-*.new. Otherwise, the node would give up on the unfinished file and free its
@@ -1279,10 +1279,9 @@ def test_the_log_says_that_a_follower_has_lost_entries():
             cluster.wait_equal()
             return f"n{node} lacks entry" in cluster.log(leader)
 
-        # Try several times, because the leader does not always get the chance to report the loss.
-        # Sometimes the follower tells its peers the length of its log just before it is killed.
-        # After the restart, the peers remind it of this length. The follower then sees by itself
-        # that its log has become shorter.
+        # The leader should be the one to notice that the follower has lost an entry. But sometimes
+        # the follower notices first, and the leader then logs nothing. (At startup, the follower's
+        # peers may tell it how long its log used to be.) So try several times.
         expect(any(is_noticed_by_leader() for _ in range(20)), cluster.log(leader))
 
 

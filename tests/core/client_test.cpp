@@ -141,13 +141,14 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
   expect_open();
 }
 
-// The cluster stores only a limited number of idempotency keys. If it refuses a request because of
-// this limit, a retry would be refused too, so the client must give up at once. This holds even if
-// the refusal has the outcome "unknown". A follower reports this outcome for a request that it has
-// forwarded: the leader might have got two copies, and refused only one of them.
+// If the cluster has no room for another idempotency key, retrying is pointless. Here, the refusal
+// has a log index, so it comes from the log and not from an outdated follower. So the client must
+// give up at once, even though the outcome is unknown.
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
+  // A follower answers like this when it passes on the leader's refusal. It says "unknown" because
+  // the network may have duplicated the request, and the leader may have executed the other copy.
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
   expect_done(1, Outcome::kUnknown, Reason::kKeysFull);
 }

@@ -75,16 +75,16 @@ TEST(MemberLists, AReportOnlyAddsNodes) {
   EXPECT_FALSE(lists.contains(NodeId(3), 34));
   EXPECT_FALSE(lists.contains(NodeId(1), 0)) << "no real directory has the id 0";
   EXPECT_FALSE(lists.is_listed(NodeId(2), 99, /*was_added=*/true)) << "it must not take part";
-  // A report counts only if this node's log names the sender as a member. The log does not name
-  // node 3, so node 3's report is ignored. Then node 2 sends an empty report, which replaces its
-  // report from above.
+  // Only members may tell this node about other members. Node 3 is not a member according to this
+  // node's own list. So when node 3 says that node 4 is a member, it is ignored.
   lists.add_report(NodeId(3), {LogIndex(9), {{.id = NodeId(4), .directory_id = 44}}});
   EXPECT_TRUE(lists.find(NodeId(4)).empty());
+  // Only a peer's latest report counts. So an empty one withdraws what node 2 has said above.
   lists.add_report(NodeId(2), {LogIndex(900), {}});
   EXPECT_FALSE(lists.contains(NodeId(3), 99));
-  // Now only node 1's report names node 3, and that report describes the members at log index 9.
-  // When this node's own list of members reaches index 9 too, the report is no longer news. So this
-  // node ignores the report, and forgets node 3.
+  // A node trusts a peer's list of members only while that list is newer than its own. This node
+  // knows of node 3 only from node 1's list, which dates from log index 9. Now its own list reaches
+  // index 9 and lacks node 3, so node 3 no longer counts as a member.
   lists.set_own({LogIndex(9), {{.id = NodeId(1)}}});
   EXPECT_TRUE(lists.find(NodeId(3)).empty());
 }
@@ -344,8 +344,8 @@ TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   EXPECT_EQ(index_for(2, term), 0u) << "from now on, three of four nodes are needed, too";
   group.run(500ms);
   EXPECT_EQ(index_for(2, term), 0u);
-  // n1 begins to change the voters to n2 and n3. It still leads, but a quorum now needs both n2 and
-  // n3. So n2 alone cannot confirm that n1 leads, and n1 must not answer n2 at once.
+  // The leader n1 begins to remove itself and n4, so it no longer counts towards the new quorum. n1
+  // and n2 together are still not a quorum, and index_for() must return 0 ("no answer yet").
   ASSERT_EQ(group.change_members(1, members_of({2, 3})), "");
   EXPECT_EQ(index_for(2, term), 0u);
 }
@@ -421,9 +421,9 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
       media.hard_state.term, {last.index, last.term, last.log_time}, members(3), {.id = NodeId(3)});
   media.hard_state = formed.hard_state;
   media.entries.insert(media.entries.end(), formed.entries.begin(), formed.entries.end());
-  // Node 3 was cut off while the old group committed the entry "lost", so its new group lacks that
-  // entry. The test harness `group` would report this as a violation of Raft's rules. So run the
-  // new group in a fresh harness, in which nodes 1 and 2 stay down.
+  // Continue in a second test cluster, where node 3 starts from the disk contents prepared above
+  // and nodes 1 and 2 stay down. Node 3 never received the committed entry "lost". That loss is
+  // expected here, but the first test cluster would report it as a bug.
   RaftCluster next({.node_count = 5, .voter_count = 3});
   next.crash(1);
   next.crash(2);
@@ -434,18 +434,20 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   EXPECT_EQ(next.data_at(3, last.index.value()), "kept");
   EXPECT_NE(next.data_at(3, last.index.value() + 1), "lost");
 
-  // Add nodes 4 and 5. A follower refuses log entries that change the members in an illegal way. So
-  // this also checks that the entries with which node 3 removed nodes 1 and 2 are legal.
+  // The new group must be able to grow. Add nodes 4 and 5, first as non-voters (written as negative
+  // ids) and then as voters.
   ASSERT_EQ(next.change_members(3, members_of({3, -4, -5})), "");
   next.run(500ms);
   ASSERT_EQ(next.change_members(3, members_of({3, 4, 5})), "");
   next.run(500ms);
   EXPECT_EQ(next.raft(5).members(), Members(members_of({3, 4, 5})));
+  // Node 5 must have accepted node 3's whole log, including the entries from form_new_group(). It
+  // would have refused them if they broke the rules for changing members.
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
-  // Node 1 seemed lost, but now sends a message after all. Its term has risen by 100, as if it had
-  // held further elections. Node 3 must still refuse the message as outdated, because node 3
-  // skipped far more than 100 terms when it formed its new group.
+  // A node that was given up for lost must not disturb the new group, even after 100 more
+  // elections. To ensure this, form_new_group() has raised node 3's term by far more than 100. So
+  // node 1's term is still the lower one, and node 3 refuses its message.
   AppendRequest late;
   late.term = Term(group.term(1) + 100);
   next.inject({endpoint_of(NodeId(1)), endpoint_of(NodeId(3)), late});

@@ -830,9 +830,9 @@ TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 5u);
   EXPECT_EQ(last_to<ClientResponse>(2)->index, LogIndex(2));
   EXPECT_EQ(last_to<ClientResponse>(2)->term, Term(1));
-  // The follower asks again, but with term 0 instead of the leader's term 1. This does not show
-  // that it accepts the current leader. So the leader must hold back its reply until a quorum has
-  // confirmed that it still leads.
+  // A follower sends the term 0 if it cannot promise that it has not voted in a later term. Such a
+  // request does not confirm the leader. So this time, the leader may answer only after a quorum
+  // has confirmed that it still leads.
   network_.sent_.clear();
   receive(2, ClientRequest{6, true, /*forwarded=*/true, ReadIndexRequest{Term(0)}});
   EXPECT_EQ(last_to<ClientResponse>(2), nullptr);
@@ -1187,11 +1187,11 @@ TEST_F(NodeTest, AForwardedWriteIsNeverSaidToBeNotApplied) {
 }
 
 // A follower forwards an increment, and the leader rejects it, for example because the session has
-// expired. The client may have sent the same increment through another node before, and that
-// attempt may have succeeded. So the follower must report the outcome as unknown.
+// expired. The network can deliver a forwarded request twice, and the leader may have executed the
+// other copy. So the follower must report the outcome as unknown.
 //
-// There is one exception: the counter would go out of bounds (Reason::kRefused). The session stores
-// this answer, so every attempt has failed in the same way. The follower can then pass the leader's
+// This does not apply if the counter would go out of bounds (Reason::kRefused). The session stores
+// this answer, so every copy has failed in the same way. The follower can then pass the leader's
 // rejection on to the client.
 TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
   start();

@@ -148,8 +148,8 @@ void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
   }
   if (commit <= committed_.size()) return;
   // No node has committed this far before, so this node must be the leader. But a leader can commit
-  // and then step down while it handles one message. So also accept a node that was still the
-  // leader at the previous check.
+  // and then step down in a single step. So also accept a node that was still the leader at the
+  // previous check.
   if (!raft.is_leader() && !seen.leader) fail(who + ": a follower commits what no leader has");
   if (log[commit - 1].term != (raft.is_leader() ? raft.term() : seen.hard_state.term)) {
     fail(fmt::format("{}: commits {} of an older term by counting", who, commit));

@@ -678,12 +678,12 @@ TEST_F(RaftPaper, AFollowerThatIsSilentOrDamagedTakesNothingEither) {
   EXPECT_TRUE(five.raft(1).lacks_room());
 }
 
-// A follower that has lost log entries normally needs only the committed ones back from the leader.
-// But if it has also forgotten its term and its vote, it needs the leader's whole log.
-//
-// The follower may have been a candidate before the loss, and may now run in the same term again.
-// Delayed votes from the first attempt would then count. But the voters judged its old log, so its
-// new log must be at least as up to date. Only the leader's whole log guarantees this.
+// After disk damage, a follower normally needs only the committed entries back before it takes part
+// in elections again. But if it has also forgotten its term and vote, it needs the leader's whole
+// log. Otherwise, this could happen:
+// 1. The node asks for votes in term 5. The voters accept its log, but their votes are delayed.
+// 2. The node loses its log and its term, and gets only part of the log back.
+// 3. It runs in term 5 again, and wins with the delayed votes, which were given for a longer log.
 TEST_F(RaftPaper, AFollowerThatHasForgottenItsVotesMustRestoreTheWholeLog) {
   for (const bool votes_lost : {false, true}) {
     RaftCluster cluster;

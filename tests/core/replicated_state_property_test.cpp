@@ -133,12 +133,14 @@ class Model {
     return answer_first(key.done, step.request, index);
   }
 
-  // Returns true if the table of idempotency keys has room for the key of `step`. One client
-  // address must not fill the table, so it may take at most half of the room that the others have
-  // left. A key is stored when a client sends a command, or asks what became of a command. These
-  // two kinds of keys are counted separately.
+  // Returns true if the table of idempotency keys has room for the key of `step`. No single client
+  // address may fill the table. So an address may add a key only while it holds fewer keys than the
+  // table has free places.
   bool has_room_for_key(const Step& step) const {
     if (keys_.size() >= step.count_max) return false;
+    // Count the keys that this address holds. Asking for a command's outcome also stores a key.
+    // Each address has one quota for such questions and another for commands, so count only the
+    // keys of the same kind as `step`.
     const auto held = static_cast<uint64_t>(std::ranges::count_if(keys_, [&](const auto& each) {
       const bool was_question = each.second.done.result.reason == Reason::kNeverApplied;
       return each.second.origin == step.origin && was_question == step.request.asks;

@@ -328,16 +328,14 @@ TEST_F(ReplicatedStateTest, AnAddressWithoutRoomForKeysCanStillAskForAnOutcome) 
   EXPECT_EQ(send(4, {.delta = 1}), ok(2));
 }
 
-// A new command that reuses an expired idempotency key takes that key's place in the table. So the
-// command must be executed even if the table is full.
-//
-// The node must not remove the old key and then refuse the command. Expired keys are kept for a
-// while, for clients that ask what became of an old command. Without the key, the node would
-// wrongly answer that the old command was never applied.
+// A command that reuses an expired idempotency key needs no extra room, because the expired key is
+// still in the table. So the command must be executed even if the table is full.
 TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 2), ok(1));
   EXPECT_EQ(add_once({0, 2}, {.delta = 1}, 1000, 2), ok(2));
   now_ = 11;
+  // Guard against this bug: the node deletes the expired key, finds the table still full, and
+  // refuses the command. With the key gone, it would claim that the first increment never happened.
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 1), ok(3)) << "the limit is lower now";
 }
 

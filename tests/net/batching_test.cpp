@@ -52,9 +52,9 @@ TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
   EXPECT_EQ(batching_.deaf_until(), Time::min());
   turn(microseconds(0), 110, 100);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
-  // The leader stops reading from its clients until deaf_until(), so that their requests form a
-  // larger batch. Next, the log grows although the leader has not read from any client (`heard` is
-  // false). This must not make the pause longer.
+  // While the leader commits a batch, it pauses reading from its clients, so that their requests
+  // pile up into a larger batch. deaf_until() is the end of this pause. Only new entries from
+  // clients extend the pause. The five entries added here are not from clients (`heard` is false).
   turn(microseconds(300), 115, 105, /*heard=*/false);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.keeps());
@@ -170,9 +170,9 @@ TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // So far, the leader has waited in vain to get the next requests of all ten clients into one
-  // batch, so it now rarely waits. From here on, all ten requests arrive in time. The leader must
-  // notice this, and go back to waiting after every batch.
+  // After a commit, the leader may wait for its clients' next requests, to batch them. Above, one
+  // of the ten clients was always too slow, so the leader has almost stopped waiting. Now all ten
+  // are fast enough. The leader must notice this, and wait after every commit again.
   for (int i = 0; i < 64; ++i) batch(10, 10);
   EXPECT_TRUE(waited_);
   batch(10, 10);

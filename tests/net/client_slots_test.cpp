@@ -50,12 +50,14 @@ TEST_F(ClientSlotsTest, OthersGetAPlaceFromTheAddressWithTheMost) {
   EXPECT_EQ(displaced_, 2u) << "the client that has been silent for longest";
   EXPECT_TRUE(come(6, 9));
   EXPECT_EQ(displaced_, 3u);
-  // All four slots are in use: IP address 7 has two, and addresses 8 and 9 have one each. Client 7
-  // now tries to connect from addresses 8, 7 and 10. Address 8 is refused, because it would merely
-  // swap roles with address 7. Address 7 already has the most. But address 10 has no slot yet, so
-  // it gets one from address 7.
+  // All slots are in use now. A new client gets in only if taking a slot from another IP address
+  // makes the shares more even.
+  //
+  // Address 7 has two slots and address 8 has one. Moving a slot would be just as uneven.
   EXPECT_FALSE(come(7, 8));
+  // Address 7 already has the most slots.
   EXPECT_FALSE(come(7, 7));
+  // Address 10 has no slot yet, so it gets one from address 7.
   EXPECT_TRUE(come(7, 10));
   EXPECT_EQ(displaced_, 4u);
   EXPECT_FALSE(come(8, 11)) << "each of the four addresses has one slot";

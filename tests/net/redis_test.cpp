@@ -651,9 +651,9 @@ TEST_F(RedisTest, AStrangerCannotMakeIncrementsVanish) {
 }
 
 // A follower forwards a request, and the leader refuses it because the session has expired or the
-// sequence number is wrong. The client may have sent the same request before, and that earlier
-// attempt may have been applied. So the follower must report the outcome as UNKNOWN. It must also
-// say why this attempt was refused, so that the client stops repeating it.
+// sequence number is wrong. The network can deliver a forwarded request twice, and the other copy
+// may have been applied. So the follower must report the outcome as UNKNOWN. It must also say why
+// the request was refused, so that the client stops repeating it.
 TEST_F(RedisTest, AFollowerSaysWhyASequenceNumberIsWrong) {
   const std::string session = open_session();
   for (const auto& [reason, words] :

@@ -161,12 +161,12 @@ TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
   EXPECT_EQ(replay(parted_at(whole, first_fault - 1), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault + 1), result), ReplayOutcome::kGone);
-  // Imitate a failing run that was saved in an older format, which stores a hash only at every 64th
-  // event. A replay without a failure shows that the bug is gone only if it matches the saved run
-  // up to the first fault. Here, the hashes are too far apart to prove this, so expect kDiverged.
+  // Older files store a hash only for every 64th event, so they show only roughly where a replay
+  // begins to differ. If in doubt, the simulator must not claim that the bug is gone.
   Capsule old = parted_at(whole, first_fault + 1);
   old.clear_marks();
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);
+  // Here, a hash after the first fault still matches, so there is no doubt.
   old = parted_at(whole, (first_fault / 64 + 1) * 64 + 1);
   old.clear_marks();
   EXPECT_EQ(replay(old, result), ReplayOutcome::kGone);

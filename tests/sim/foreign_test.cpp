@@ -216,10 +216,10 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
       status.last_index = status.durable_index = status.commit_index + (is_busy ? 1 : 0);
     };
   };
-  // The nodes must serve clients again 10 s after the start of the run. The simulator extends this
-  // deadline once, to about 18 s. The argument counts steps of 100 ms, so the nodes are busy until
-  // 13 s in the first run, and until 25 s in the second.
+  // The nodes must serve clients 10 s after the start of the run. The simulator extends this
+  // deadline once, to about 18 s. So nodes that are busy for 13 s (130 steps of 100 ms) pass.
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
+  // Nodes that are busy for 25 s use up the extra time too, so they fail.
   EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
 }
 

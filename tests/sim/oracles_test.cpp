@@ -421,10 +421,11 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   expect_silent();
 }
 
-// Node 3 loses its disk and is replaced by a new node with the same id. The old node was a voter,
-// but the new node must become one before it may begin an election. Here, the simulator's checks
-// see the election first, so they must report a violation.
+// A node that replaces a failed voter does not inherit the right to begin elections. This test
+// fakes a replacement node that begins an election too early, which is a violation.
 TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
+  // Unlike the previous test, this one calls step() only once. So the simulator sees the election
+  // without having seen the node become a voter.
   step(Actor(3).is_replaced().times_out());
   expect_fires("members", "a node without a vote begins an election");
 }
@@ -802,12 +803,13 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   Actor follower(1);
   hears(follower.waits(150), 2, 1);
   expect_silent();
-  // Fake a bug: node 1 grants a pre-vote just after it has heard from its leader. The node above
-  // would refuse, so a copy of node 1 grants the pre-vote instead. The copy has not heard from the
-  // leader for 201 ms, more than an election timeout.
+  // A follower that has just heard from its leader must refuse pre-votes. To fake a follower that
+  // breaks this rule, create a second object for node 1, and let it grant the pre-vote.
   VoteRequest request;
   request.term = Term(2);
   request.pre_vote = true;
+  // The second object last heard from the leader at 0 ms, so it grants the pre-vote at 201 ms. But
+  // the simulator has seen node 1 get a heartbeat at 150 ms, only 51 ms earlier.
   step(Actor(1).hears(2, 1, 0, 0, 0).waits(201).receive(3, request));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -915,8 +917,8 @@ TEST_F(OraclesTest, AnElectionForATransferThatNobodyAskedFor) {
 TEST_F(OraclesTest, ALeaderThatStepsDownForNoReason) {
   step(Actor(1).leads(3));
   expect_silent();
-  // Fake a leader that becomes a candidate for no reason. The leader above would not do this, so a
-  // fresh copy of node 1 begins the election. The simulator's checks cannot tell the two apart.
+  // A leader must not step down for no reason. To fake this bug, create a second object for node 1,
+  // and let it begin an election. To the simulator, the leader seems to have become a candidate.
   step(Actor(1).campaigns(3));
   expect_fires("leadership", "a leader steps down although a quorum answers it");
 }
@@ -932,9 +934,9 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
   step(Actor(1).leads(3));
   expect_silent();
-  // Fake a leader that fails to step down when nobody answers it. A fresh copy of node 1 becomes
-  // the leader one second later than the node above. The simulator's checks take the two for one
-  // node, which seems to have led for that whole second without getting an answer.
+  // A leader must step down if nobody answers it. To fake a leader that stays on, create a second
+  // object for node 1, and make it the leader one second later. To the simulator, node 1 seems to
+  // have been the leader all along, without getting any answer.
   step(Actor(1).waits(1000).leads(3).idles());
   expect_fires("leadership", "a leader leads on although no quorum answers it");
 }

@@ -718,9 +718,9 @@ TEST(Recorded, OperationsAsAListGiveTheSameRunUntilTheLastHasBegun) {
     listed.record = true;
     const RunResult as_listed = run(listed);
     EXPECT_EQ(as_listed.record.SerializeAsString(), as_drawn.record.SerializeAsString()) << seed;
-    // Each checkpoint is a hash of the run so far. Compare only the first half of them, because the
-    // two runs may differ near the end. Only `as_drawn` schedules operations that are too late to
-    // begin. They are never recorded, so `as_listed` lacks them.
+    // Check that both runs are identical in their first half, by comparing their hashes. They may
+    // differ near the end: the original run schedules a few last operations that never get to
+    // start, and the replay contains only the operations that did start.
     ASSERT_GT(as_drawn.checkpoints.size(), 2u);
     const size_t half = as_drawn.checkpoints.size() / 2;
     EXPECT_TRUE(std::equal(as_drawn.checkpoints.begin(),

@@ -348,9 +348,10 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_FALSE(durations_ms.empty());
   EXPECT_EQ(durations_ms.front(), spec.params.duration_ms());
   durations_ms.erase(durations_ms.begin());
-  // shrink() first tries runs that last 15 election timeouts. One of them fails here, so it must
-  // never try a longer run. It uses both the default election timeout and the one in `spec`, so the
-  // loop below allows 15 times the longer timeout.
+  // shrink() tries the shortest runs first, which last 15 election timeouts. A run of this length
+  // already reproduces the failure, so shrink() must not waste time on longer runs.
+  //
+  // shrink() may also reset the election timeout to its default, which changes a run's length.
   const int64_t calm_ms = 15 * calm_params().raft().election_timeout_ms();
   for (const int64_t duration_ms : durations_ms) {
     EXPECT_LE(duration_ms, std::max(short_ms, calm_ms));
@@ -365,9 +366,12 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   for (int i = 0; i < 20; ++i) add("put hosts h1 size=7");
   add("put hosts h2 size=7");
   add("delete hosts h2@21");
-  // "delete hosts h2@21" refers to log entry 21, because the 21st request creates h2. If shrink()
-  // removes earlier requests, h2 is created in an earlier entry. The fake simulator below then
-  // reports a failure only if shrink() has lowered the 21 as well.
+  // The last request deletes version 21 of the record h2. The version is 21 because the 21st
+  // request wrote h2. So when shrink() removes the first 20 requests, it must also change "@21" to
+  // "@1".
+  //
+  // This fake simulator reports a failure only if the version in the delete request is at most the
+  // position of the request that writes h2.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;
@@ -426,9 +430,9 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
 }
 
 TEST(Shrink, TriesAgainToListRandomOperations) {
-  // shrink() tries to replace the randomly generated operations with a fixed list. This fake
-  // simulator then keeps the failure only with the seed 3. The run starts with another seed, so
-  // shrink() must try again.
+  // shrink() replaces a run's random operations with a fixed list. This can hide the bug by chance,
+  // so shrink() must then try other seeds. In this test, a run with a fixed list shows the bug only
+  // if its seed is 3.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     return spec.operations.empty() || spec.seed == 3 ? pretend(spec) : report("ok", "");

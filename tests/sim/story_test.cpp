@@ -109,9 +109,9 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   EXPECT_EQ(text.find("fault 1: "), std::string::npos) << text;
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
-  // Set the limit to one line fewer than the explanation has. explain_text() would normally replace
-  // the oldest line with the note "... 1 lines in between". But it keeps important lines, such as
-  // faults, even beyond the limit. The oldest line is important, so the note must not appear.
+  // explain_text() must not claim to have left out lines when it has printed them all. Here, the
+  // text is one line over the limit. But the extra line is too important to drop, so all lines are
+  // printed.
   const size_t line_count = outline_of(result, world.story(), 0).lines.size();
   const std::string nearly_all = explain_text(spec, result, world.story(), line_count - 1);
   EXPECT_EQ(nearly_all.find("lines in between"), std::string::npos) << nearly_all;
@@ -306,11 +306,11 @@ TEST(Explain, KnowsWhenAViolationCanBeSeen) {
     return violation_ns(result, world.story());
   };
   EXPECT_EQ(seen_at({"durability", "", "", 0}), result.sim_time.count());
-  // If a violation involves client requests, it becomes visible with the last answer. Here, one
-  // request is sent at 10 ns and answered at 30 ns. The other is sent at 20 ns and never answered.
+  // If clients got wrong answers, the time of the violation is the time of the last answer. Here,
+  // that is 30 ns: one request lasts from 10 to 30 ns, and the other is never answered.
   EXPECT_EQ(seen_at({"witness", "", "", 0, {}, {{0, 10, 30, ""}, {0, 20, {}, ""}}}), 30);
-  // If a violation involves a log entry, the violation becomes visible when the entry is first
-  // committed.
+  // If the simulator finds a wrong log entry, it must report the time at which this entry was first
+  // committed. Look up that time for entry 1 in the run's trace.
   const std::vector<Story::Line> lines = world.story().lines();
   const auto commit = std::find_if(lines.begin(), lines.end(), [](const Story::Line& line) {
     return line.text.find("committed up to 1") != std::string::npos;

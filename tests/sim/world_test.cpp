@@ -235,11 +235,11 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
     const int64_t last_ms = spec.plan.back().trigger().at_ms();
     spec.plan.pop_back();
     const RunResult less = run(spec);
-    // The second run lacks only the last fault, so both runs must be identical until that fault
-    // begins. Each run records a hash every 64 events. If the fault begins after 80 % of the time,
-    // about 80 % of the hashes should match. But events are not evenly spaced in time, so the test
-    // would then require only 40 %.
+    // The two runs must be identical until the removed fault would begin. Check this by counting
+    // how many of their hashes match (a run records a hash every 64 events).
     const int64_t end_ms = whole.sim_time.count() / 1'000'000;
+    // Estimate how many hashes were recorded before the fault. Then halve the estimate to be safe,
+    // because events are not evenly spread over time.
     const auto expected =
         static_cast<size_t>(static_cast<int64_t>(whole.checkpoints.size()) * last_ms / end_ms / 2);
     EXPECT_GE(common_checkpoints(whole, less), expected) << "seed " << seed;
@@ -311,8 +311,8 @@ TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
   EXPECT_EQ(spec.plan[0].kind(), TRANSFER);
   EXPECT_EQ(spec.plan[1].kind(), CRASH);
   expect_ok(run(spec));
-  // Show that the crash is needed: remove it, and try the remaining leadership transfer with each
-  // node as its target. If the target already leads, the run tests nothing (kVacuous).
+  // Without the crash, the run might test nothing, because transferring leadership to the current
+  // leader has no effect. To show this, remove the crash and try each node as the new leader.
   spec.plan.pop_back();
   int vacuous_count = 0;
   for (int64_t node = 1; node <= spec.params.nodes(); ++node) {
@@ -388,9 +388,10 @@ TEST(Hang, IsAViolation) {
   EXPECT_EQ(result.event_count, 1000u);
 }
 
-// Once all faults have ended, a change of leader is a violation, unless the new leader has a higher
-// priority. With this seed, a leadership transfer is already under way when the faults end, and its
-// target has just lost its higher priority. The simulator must allow this transfer anyway.
+// The simulator normally reports a violation if the leader changes for no reason after all faults
+// have ended. But it must allow a leadership transfer that began earlier to finish. This seed
+// produces such a transfer. It looks needless, because its target has just lost its higher
+// priority.
 TEST(Liveness, ATransferThatIsUnderWayMayFinish) { expect_ok(run(swarm(273041529))); }
 
 // After damage to its disk, n3 has forgotten its vote. To recover, it needs an answer from every
@@ -1038,9 +1039,8 @@ TEST(Plan, SomeRunsCutOffOneLeaderAfterTheOther) {
         std::count_if(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
           return fault.kind() == ISOLATE_LEADER && fault.trigger().has_when();
         });
-    // Use only runs that isolate the leader at least ten times, and have no other faults except
-    // one. The exception is for a crash that the simulator may put in: the isolations wait for
-    // events that may never happen, and every run needs one fault that is sure to happen.
+    // Pick the runs that do almost nothing but cut off the leader, at least ten times. Allow one
+    // other fault, because the simulator may put in a crash to ensure that some fault happens.
     if (isolations < 10 || isolations + 1 < std::ssize(spec.plan)) continue;
     const RunResult result = run(spec);
     expect_ok(result);

@@ -575,9 +575,9 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
   EXPECT_TRUE(message_with(2, 0).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at index {}: ", in_first + 1)))
       << message_with(2, 0);
-  // Damage the header of segment 2, and remove segment 1, as a compaction would. Recovery then
-  // cannot tell the first log index of segment 2. It learns only the last index, from segment 3. So
-  // the message must say that the damage is "at or before" this last index.
+  // Sometimes the exact index is unknown. Here, the header of segment 2 is damaged and segment 1 is
+  // gone, so nothing says where segment 2 begins. But segment 2 must end just before segment 3
+  // begins, so the message can still give an upper bound.
   EXPECT_TRUE(message_with(2, 1).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", in_two)))
       << message_with(2, 1);
@@ -1152,8 +1152,8 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
-  // Overwrite the new snapshot file with the old one. The last argument tags this write as part of
-  // no current snapshot, so the snapshot store ignores the disk's report that the write is done.
+  // Secretly overwrite the new snapshot file with the old one. The last argument says that the
+  // write belongs to no current snapshot, so the snapshot store ignores its completion.
   node.world.disk.write(snapshot_name(LogIndex(4)), 0, std::as_bytes(std::span(old_file)),
                         SnapshotStore::kFirstToken);
   node.world.run();
@@ -1269,9 +1269,8 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                  .log_time_ns = 0,
                  .payload = "old"},
                 old);
-  // Overwrite a piece of the snapshot with old data. The disk reports every completed write to the
-  // snapshot store, which must not take this write for one of its own. So the last argument tags
-  // the write with a snapshot number that does not exist (99, stored above the low 8 bits).
+  // Secretly overwrite a piece of the snapshot with old data. The last argument says that the write
+  // belongs to snapshot 99. There is no such snapshot, so the snapshot store ignores the write.
   node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)),
                         SnapshotStore::kFirstToken + (99 << 8));
   node.world.run();

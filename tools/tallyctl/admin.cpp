@@ -352,10 +352,9 @@ std::string refused_nodes(const std::vector<NodeAnswer>& answers) {
   // Maps (refused node, reason) to the refusing nodes. For example, (3, "wrong cluster") -> {1, 2}
   // means that nodes 1 and 2 refuse node 3. This way, each reason is printed only once.
   std::map<std::pair<uint64_t, std::string>, std::vector<uint64_t>> refusing;
-  // Maps an outsider to the healthy nodes that it refuses. A node is healthy if it is the leader or
-  // follows the leader, and an outsider otherwise. The outsider is probably the one at fault: for
-  // example, it may have the wrong data directory. So these refusals get their own message, which
-  // tells the user to fix the outsider.
+  // A misconfigured node may refuse connections from healthy nodes. The message should then blame
+  // the refusing node. For example, 3 -> {1, 2} means that node 3 refuses nodes 1 and 2, although
+  // they work with the leader and node 3 does not.
   std::map<uint64_t, std::vector<uint64_t>> refused_by_outsider;
   for (const NodeAnswer& answer : answers) {
     const uint64_t id = answer.id.value();

@@ -1,8 +1,8 @@
 // The subcommands of tallyctl for administrators: status, members, snapshot and transfer.
 //
 // Each of these functions prints its result, returns the exit code of tallyctl, and ends within
-// --timeout-ms. The exit code is 2 (kExitUsage) if the cluster does not let this client connect,
-// for example because the cluster name is wrong.
+// --timeout-ms. The exit code is 2 (kExitUsage) if most nodes refuse this client and none accepts
+// it, for example because the cluster name is wrong.
 #pragma once
 
 #include <cstdint>

@@ -107,8 +107,8 @@ class Bench {
   struct Load {
     std::unique_ptr<CtlClient> client;
     std::vector<Slot> slots;
-    // The idle slots, as indexes into `slots`. They wait until the client may send another request
-    // (see begin_held()). Not used with --rate.
+    // The indexes of the elements of `slots` that are free for a new operation. They are reused as
+    // soon as the client may send another request (see begin_held()). Not used with --rate.
     std::vector<size_t> held;
   };
 

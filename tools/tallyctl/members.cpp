@@ -54,10 +54,11 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
 // means that there is no majority now. `silent` contains the members that do not answer.
 int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
-  // A silent member still counts as running if `members` replaces it with a new node, or gives it a
-  // new address. tallyctl contacts each new node and each new address in advance, so both are known
-  // to work. A new node is recognised by a directory_id other than 0.
+  // A voter counts as running if it answers. It also counts if the user is replacing it or moving
+  // it to a new address, because tallyctl has already checked that the node there answers.
   const auto is_running = [&](uint64_t id) {
+    // A node's status lists the members without directory ids. So in `members`, only a node that is
+    // about to join has a directory_id other than 0.
     return !silent.contains(id) || members.at(id).directory_id() != 0 ||
            members.at(id).address() != silent.at(id).address();
   };
@@ -290,9 +291,9 @@ Problem Changer::disk_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
   if (member.directory_id() == 0 || old == now.end()) return {};
-  // The id is already in the group, but an earlier run of this command may have added this very
-  // node. Assume so if the address is unchanged and the leader is connected to the node. Then there
-  // is no conflict: the node just has not received its data yet.
+  // The user may simply be repeating a command that has already added this node. That is not an
+  // error. Assume that it is the same node if its address is unchanged and the leader is connected
+  // to it.
   const bool has_moved =
       !old->second.address().empty() && old->second.address() != member.address();
   if (!has_moved && is_connected(leader_, member.id())) return {};

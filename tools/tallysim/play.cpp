@@ -230,8 +230,9 @@ class Debugger {
     uint64_t failed_count = 0;
     do {
       ++count;
-      // From `at_us` on, the run continues with a new seed. `first + count` numbers the repetitions
-      // 1, 2, 3 and so on, so each one gets its own seed, and none gets the original seed.
+      // Repeat the run, but switch to a different seed at the time `at_us`. Adding `first` skips
+      // the seeds that the browser's earlier requests have tried for this time. `count` starts at
+      // 1, so the original seed is never used.
       spec.redraw = {sim::VirtualTime(std::chrono::microseconds(at_us)), spec.seed + first + count};
       const sim::SeedReport report = runner.run(spec);
       if (report.verdict() == "violation" && sim::fingerprint(report) == failure) ++failed_count;

@@ -225,8 +225,7 @@ std::string parting_text(const sim::Parting& parting, const sim::Capsule& capsul
   if (event > 1) text = fmt::format("  event {}, in both: {}\n", event - 1, events.of(event - 1));
   std::string today = events.of(event);
   if (event > result.event_count) today = "none: the run has ended";
-  // `today` describes the event in the current replay. It is empty if a failed CHECK ended the
-  // replay before the simulator could write the description.
+  // An event has no description if a failed assertion (CHECK) stopped the run in the middle of it.
   if (today.empty()) today = "the one in which a CHECK fails";
   text += fmt::format("  event {}, today:   {}\n", event, today);
   if (event > recorded) return text + "  the recorded run had ended before it\n";

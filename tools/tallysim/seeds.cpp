@@ -89,13 +89,13 @@ std::string read_slurm(SlurmTask& task, bool& is_set) {
   return {};
 }
 
-// A Slurm job array divides the seeds among its tasks. This function determines that the current
-// task must run part `index` of `count`.
+// Slurm can run many copies (tasks) of this program, and each should simulate its own part of the
+// seeds. This function sets `index` to the number of this task's part, starting at 1.
 //
-// If `count` is 0 on entry, it is set to the size of the array. But Slurm reports a size of 1 if
-// the user resubmits a single task. So the user can also give the number of parts. It is passed in
-// as `count`, and task N then simply runs part N.
+// `count` is the total number of parts. Pass 0 to have it set to the number of tasks.
 std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& count) {
+  // If the user has given the number of parts, task N runs part N. This lets the user rerun a
+  // single task. Slurm's own count would be wrong then, because it would be 1.
   if (count > 0) {
     index = task.id;
     if (task.step == 1 && index >= 1 && index <= count) return {};

@@ -15,9 +15,10 @@ struct SeedRange {
 
 // Parses the range of seeds to simulate. `text` has one of two forms:
 // - "A..B": the seeds from A to B.
-// - "ID+COUNT", such as "3fa9c1e+1000": COUNT consecutive seeds. The git commit ID (7 to 40
-//   hexadecimal digits) is hashed to get the first seed, so each commit tests different seeds. The
-//   word `commit` stands for the ID of the commit from which this program was built.
+// - "ID+COUNT", such as "3fa9c1e+1000": COUNT consecutive seeds. ID is a git commit id of 7 to 40
+//   hexadecimal digits. Its first 7 digits are hashed to get the first seed, so each commit tests
+//   different seeds. The word `commit` stands for the ID of the commit from which this program was
+//   built.
 //
 // Returns an empty string on success, and otherwise an error message.
 std::string parse_seeds(const std::string& text, SeedRange& range);

@@ -263,6 +263,7 @@ class Sweep {
 
   // Outputs one line of JSON. The line is printed if the user has given --json. If there is an
   // output directory, the line is also added to record_, which is later saved there as sweep.json.
+  // `tallysim report --sweep` reads that file.
   void tell_programs(const std::string& line) {
     if (options_.json) fmt::print("{}", line);
     if (!options_.out_directory.empty()) record_ += line;
@@ -369,9 +370,9 @@ class Sweep {
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
     if (system == nullptr) return;
     std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // The simulator detects commits and the other common Raft events (kGeneralNotes) only if the
-    // system reports the status of its nodes. If it has seen a commit, it can see all these events.
-    // So put them back into `counts`, where a 0 marks them as untested.
+    // Common Raft events, such as elections, should still be reported as untested if they never
+    // occurred. So add them with a count of 0, but only if the simulator can observe them in this
+    // system. If it has observed a commit, it can observe the other events too.
     if (counts.contains("committed")) {
       for (const NoteKind note : sim::kGeneralNotes) {
         counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);
