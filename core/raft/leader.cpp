@@ -149,6 +149,7 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
   }
   size_t voter_count = 0;
   std::vector<uint64_t> silent;
+  size_t doubtful_count = 0;  // voters that may be down, although they do not count as silent yet
   for (const Member& member : next) {
     const Member* now = members().find(member.id);
     if (now != nullptr && now->directory_id != 0 && now->directory_id != member.directory_id) {
@@ -167,7 +168,11 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
           "caught up",
           member.id.value());
     }
-    if (is_silent(*progress)) silent.push_back(member.id.value());
+    if (is_silent(*progress)) {
+      silent.push_back(member.id.value());
+    } else if (!progress->has_answered) {
+      ++doubtful_count;
+    }
     const uint64_t lag = log_.last_index() - progress->match_index;
     // A learner (a non-voting member) has caught up if it lags only a little, and has acknowledged
     // at least one entry. The second condition matters if the leader's log is short, because even a
@@ -179,7 +184,11 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
                          member.id.value(), lag, log_.last_index().value());
     }
   }
-  if (silent.size() <= (voter_count - 1) / 2) return {};
+  const size_t may_fail = (voter_count - 1) / 2;
+  if (silent.size() + doubtful_count <= may_fail) return {};
+  if (silent.size() <= may_fail) {
+    return "the leader is new, and has not heard from enough voters yet: try again in a moment";
+  }
   return fmt::format(
       "the group could not go on after this change, because it would have {} voters, and {} of "
       "them do not answer: node {}",
@@ -367,6 +376,7 @@ Raft::Progress* Raft::find_contact(NodeId from, Term reply_term, uint64_t round,
     return nullptr;
   }
   progress->contact_at = std::max(progress->contact_at, sent_at);
+  progress->has_answered = true;
   progress->round_acknowledged = std::max(progress->round_acknowledged, round);
   return progress;
 }

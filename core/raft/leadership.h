@@ -73,6 +73,9 @@ struct Leadership {
     // The send time of the newest message that the follower has answered, by the leader's clock.
     // For example, if a heartbeat is sent at 10 ms and its answer arrives at 12 ms, this is 10 ms.
     Time contact_at;
+    // False until the follower has answered this leader for the first time. Until then, contact_at
+    // is only an assumption.
+    bool has_answered = false;
     // The time of the latest report that the follower's process has ended (see PeerGone).
     Time gone_at = Time::min();
     // True: according to its newest answer, the follower has a full disk and takes no entries.

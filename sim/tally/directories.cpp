@@ -48,6 +48,52 @@ bool Directories::is_listed(const TallyHost& host, const TallyHost& peer) const 
                                                nodes_[peer.number()].was_added);
 }
 
+// Looks up the node on `peer` in the list of members of the node on `host`. Returns null if the
+// list lacks this node, or contains only an earlier node with the same id.
+const Member* Directories::find(const TallyHost& host, const TallyHost& peer) const {
+  for (const Member& member : nodes_[host.number()].lists.own().members) {
+    if (member.id == peer.id() && is_listed(host, peer)) return &member;
+  }
+  return nullptr;
+}
+
+std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost*>& running) const {
+  if (running.empty()) return {};
+  const TallyHost* newest = std::ranges::max(
+      running, {}, [&](const TallyHost* host) { return nodes_[host->number()].lists.own().index; });
+  const auto votes_in = [&](const TallyHost* host, const TallyHost* peer) {
+    const Member* member = find(*host, *peer);
+    return member != nullptr && member->votes;
+  };
+  // The nodes that know all running voters, or that will know them after they have caught up.
+  std::vector<const TallyHost*> informed;
+  // The other nodes. A node without a vote is never among them: it may be joining the group, and
+  // must then accept members that it does not know.
+  std::vector<const TallyHost*> behind;
+  for (const TallyHost* host : running) {
+    const bool knows_all = std::ranges::all_of(running, [&](const TallyHost* peer) {
+      return !votes_in(newest, peer) || find(*host, *peer) != nullptr;
+    });
+    if (knows_all) informed.push_back(host);
+    if (!knows_all && votes_in(host, host)) behind.push_back(host);
+  }
+  // A node can catch up if it knows an informed node. If it is still a member, it then becomes
+  // informed itself.
+  for (size_t i = 0; i < informed.size(); ++i) {
+    std::erase_if(behind, [&](const TallyHost* host) {
+      if (find(*host, *informed[i]) == nullptr) return false;
+      if (find(*newest, *host) != nullptr) informed.push_back(host);
+      return true;
+    });
+  }
+  // Nodes that were removed from the group are of no interest here.
+  std::vector<uint32_t> numbers;
+  for (const TallyHost* host : behind) {
+    if (find(*newest, *host) != nullptr) numbers.push_back(host->number());
+  }
+  return numbers;
+}
+
 bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to) {
   Node& sender = nodes_[from.number()];
   Node& receiver = nodes_[to.number()];

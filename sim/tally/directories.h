@@ -47,6 +47,10 @@ class Directories {
   // Returns true if the host's node has never joined the group and is waiting to be added. A real
   // node reports this to the administrator in its status.
   bool is_new(const TallyHost& host) const;
+  // Returns the numbers of those `running` hosts whose nodes can never learn who the voters are. A
+  // node believes only members that it already knows. If all of these were replaced while the node
+  // was down, it refuses the whole group, and the operator must replace it, too.
+  std::vector<uint32_t> left_behind(const std::vector<const TallyHost*>& running) const;
 
  private:
   // What the node on one host knows about the group: whether it has joined, who the members are,
@@ -74,6 +78,7 @@ class Directories {
     LogIndex committed_index;
   };
 
+  const Member* find(const TallyHost& host, const TallyHost& peer) const;
   static bool accepts(Node& node, const Node& peer, const TallyHost& peer_host);
 
   // What is known about the node on each host. The index is the number of the host.

@@ -78,6 +78,14 @@ void TallyCluster::after_step(Host& stepped) {
   }
 }
 
+std::vector<uint32_t> TallyCluster::left_behind(const std::vector<uint32_t>& running) const {
+  std::vector<const TallyHost*> hosts;
+  for (const uint32_t number : running) {
+    if (hosts_[number]->has_node()) hosts.push_back(&host_at(number));
+  }
+  return directories_.left_behind(hosts);
+}
+
 void TallyCluster::before_new_disk(const Host& host) {
   // Nodes notice that a peer has lost its disk because the id of its data directory changes. So
   // they must know the old id. Real nodes exchange ids when they connect. Simulated nodes learn ids

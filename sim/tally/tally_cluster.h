@@ -27,6 +27,7 @@ class TallyCluster final : public Cluster {
   std::optional<std::vector<Member>> next_members(
       const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const override;
   bool needs_new_disk(const Host& leader, const Host& host) const override;
+  std::vector<uint32_t> left_behind(const std::vector<uint32_t>& running) const override;
   void before_new_disk(const Host& host) override;
   void on_new_disk(const Host& host) override;
   void start_local_reads() override { local_reads_.start(); }

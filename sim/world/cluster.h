@@ -48,6 +48,11 @@ class Cluster {
   // Returns true if `host` must get an empty disk before `leader` can add it to the group. For
   // example, a system may require a removed node to discard its old data before it rejoins.
   virtual bool needs_new_disk(const Host& /*leader*/, const Host& /*host*/) const { return false; }
+  // Returns those of the `running` hosts whose nodes can never rejoin the group, because all
+  // members that they know were replaced in their absence.
+  virtual std::vector<uint32_t> left_behind(const std::vector<uint32_t>& /*running*/) const {
+    return {};
+  }
   // Called before the simulator replaces the host's disk with an empty one. At this point, the old
   // node might still be running, and the replacement can still be cancelled.
   virtual void before_new_disk(const Host& /*host*/) {}

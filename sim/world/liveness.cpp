@@ -85,6 +85,13 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
+  for (const uint32_t number : env_.cluster.left_behind(healed_)) {
+    env_.narrator.line(
+        env_.queue.now(), "phase",
+        fmt::format("n{} cannot rejoin: it knows none of the running members", number + 1));
+    std::erase(healed_, number);
+    std::erase(whole, env_.hosts[number]->id());
+  }
   // Check whether the undamaged nodes can elect a leader. are_quorum() alone is too strict: it
   // requires a majority in every node's list of members, even in the outdated list of a removed
   // node. So it is also enough if some candidate could win an election (are_able()).

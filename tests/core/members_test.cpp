@@ -297,6 +297,16 @@ TEST_F(RaftMembers, AChangeThatNeedsANodeWhoseProcessHasEndedIsRefusedAtOnce) {
 
 // A leader that is removed from the group continues to lead until the change is committed (§4.2.2
 // of the Raft thesis). Then another node must take over at once.
+TEST_F(RaftMembers, ANewLeaderReliesOnlyOnVotersThatHaveAnsweredIt) {
+  group.isolate(3);
+  group.step(1, {Transfer{NodeId(2)}});
+  group.run(20ms);
+  ASSERT_TRUE(group.raft(2).is_leader());
+  EXPECT_EQ(group.change_members(2, members_of({2, 3})),
+            "the leader is new, and has not heard from enough voters yet: try again in a moment");
+  EXPECT_EQ(group.change_members(2, members_of({1, 2})), "");
+}
+
 TEST_F(RaftMembers, ARemovedLeaderHandsOverAtOnce) {
   ASSERT_EQ(group.change_members(1, members_of({2, 3})), "");
   group.deliver_all();
