@@ -59,8 +59,10 @@ const Member* Directories::find(const TallyHost& host, const TallyHost& peer) co
 
 std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost*>& running) const {
   if (running.empty()) return {};
-  const TallyHost* newest = std::ranges::max(
-      running, {}, [&](const TallyHost* host) { return nodes_[host->number()].lists.own().index; });
+  const auto list_index = [&](const TallyHost* host) {
+    return nodes_[host->number()].lists.own().index;
+  };
+  const TallyHost* newest = std::ranges::max(running, {}, list_index);
   const auto votes_in = [&](const TallyHost* host, const TallyHost* peer) {
     const Member* member = find(*host, *peer);
     return member != nullptr && member->votes;
@@ -74,8 +76,11 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
     const bool knows_all = std::ranges::all_of(running, [&](const TallyHost* peer) {
       return !votes_in(newest, peer) || find(*host, *peer) != nullptr;
     });
-    if (knows_all) informed.push_back(host);
-    if (!knows_all && votes_in(host, host)) behind.push_back(host);
+    if (knows_all || list_index(host) == list_index(newest)) {
+      informed.push_back(host);
+    } else if (votes_in(host, host)) {
+      behind.push_back(host);
+    }
   }
   // A node can catch up if it knows an informed node. If it is still a member, it then becomes
   // informed itself.

@@ -85,13 +85,6 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  for (const uint32_t number : env_.cluster.left_behind(healed_)) {
-    env_.narrator.line(
-        env_.queue.now(), "phase",
-        fmt::format("n{} cannot rejoin: it knows none of the running members", number + 1));
-    std::erase(healed_, number);
-    std::erase(whole, env_.hosts[number]->id());
-  }
   // Check whether the undamaged nodes can elect a leader. are_quorum() alone is too strict: it
   // requires a majority in every node's list of members, even in the outdated list of a removed
   // node. So it is also enough if some candidate could win an election (are_able()).
@@ -305,6 +298,24 @@ bool LivenessPhase::has_backlog() const {
   return status.commit_index > work_end_ && status.commit_index < status.last_index;
 }
 
+// Stops demanding progress from nodes that can never rejoin the group, because they were down while
+// all members that they know were replaced. Returns false if there are no such nodes.
+bool LivenessPhase::give_up_on_left_behind() {
+  const std::vector<uint32_t> left_behind = env_.cluster.left_behind(healed_);
+  if (left_behind.empty()) return false;
+  for (const uint32_t number : left_behind) {
+    env_.narrator.line(
+        env_.queue.now(), "phase",
+        fmt::format("n{} cannot rejoin: it knows none of the running members", number + 1));
+    std::erase(healed_, number);
+  }
+  // A node that has lost its term and vote can be repaired only with the help of all other voters.
+  std::erase_if(healed_, [&](uint32_t number) {
+    return env_.hosts[number]->has_node() && env_.hosts[number]->status().votes_lost;
+  });
+  return true;
+}
+
 void LivenessPhase::on_deadline() {
   if (goal_ == Goal::kNone) return;
   if (env_.queue.now() < deadline_) {
@@ -312,9 +323,11 @@ void LivenessPhase::on_deadline() {
     return;
   }
   if (goal_ != Goal::kStay) {
-    if (has_backlog() && !std::exchange(has_waited_for_backlog_, true)) {
+    if (give_up_on_left_behind() ||
+        (has_backlog() && !std::exchange(has_waited_for_backlog_, true))) {
       deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
-      return wait_for_work();
+      wait_for_work();
+      return after_event();
     }
     if (are_able()) return report_failure();
     excused_ = true;

@@ -93,6 +93,7 @@ class LivenessPhase {
   uint64_t work_done() const;
   void wait_for_work();
   bool has_backlog() const;
+  bool give_up_on_left_behind();
   bool are_equal() const;
   bool are_able() const;
   bool has_better_voter() const;
