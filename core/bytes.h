@@ -28,17 +28,16 @@ class Bytes {
     char* memory = size_ > kSmall ? make_block(size_) : take_shared(log_block(), kSharedBytes);
     std::memcpy(memory, content.data(), size_);
   }
-  // Returns a copy of `content`. Use this instead of the constructor for bytes that are needed only
-  // in passing (for a short time), such as the name in a request.
-  //
-  // Small Bytes objects are packed together into memory blocks. A block is freed only when all its
-  // objects are gone, so one long-lived log entry can keep a whole block in memory. This function
-  // therefore packs short-lived objects into blocks that contain no log entries.
+  // Returns a copy of `content`. Use this instead of the constructor for short-lived bytes, such as
+  // the name in a request.
   static Bytes passing(std::string_view content) {
     Bytes bytes;
     if (content.empty()) return bytes;
     bytes.size_ = static_cast<uint32_t>(content.size());
     const bool small = bytes.size_ <= std::min(kSmall, kPassingSmall);
+    // Small values share a memory block, which is freed only when all of them are gone. Use
+    // separate blocks for short-lived values, so that a long-lived log entry cannot keep them in
+    // memory.
     char* memory = small ? bytes.take_shared(passing_block(), kPassingSharedBytes)
                          : bytes.make_block(bytes.size_);
     std::memcpy(memory, content.data(), bytes.size_);
@@ -74,11 +73,9 @@ class Bytes {
     uint32_t references;
   };
   // Values of up to this many bytes share memory blocks, so that a small log entry needs no
-  // allocation of its own. A block is freed when its last value is destroyed.
-  //
-  // In a build with a sanitizer, values share no blocks, so that the sanitizer can check each value
-  // separately.
+  // allocation of its own.
 #ifdef TALLY_SANITIZED
+  // Share no blocks, so that the sanitizer can check each value separately.
   static constexpr uint32_t kSmall = 0;
 #else
   static constexpr uint32_t kSmall = 512;

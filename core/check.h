@@ -1,11 +1,6 @@
-// CHECK stops the program if an invariant is broken. It is active in every build, even in a
-// release.
+// CHECK stops the program if an invariant is broken, even in a release build.
 //
 // A failed CHECK always means that Tally has a bug. Wrong input must never make a CHECK fail.
-//
-// A failed CHECK calls a handler, which must not return. The default handler prints the message and
-// aborts the program. The simulator installs its own handler, which ends the simulated run and
-// reports the failed CHECK as a bug. CHECK itself throws no exception.
 #pragma once
 
 #include <fmt/format.h>
@@ -16,12 +11,14 @@
 
 namespace tally {
 
-// A function that is called when a CHECK has failed. The function must not return. `message` has
-// the form "file:line: CHECK(condition) failed: message".
+// A failed CHECK calls a handler of this type, and throws no exception itself. The handler must not
+// return. `message` has the form "file:line: CHECK(condition) failed: message".
 using CheckHandler = void (*)(const std::string& message);
 
-// Replaces the function that is called when a CHECK fails, for the whole process. Returns the
-// previous function.
+// Replaces the handler for the whole process, and returns the previous one.
+//
+// The default handler prints the message and aborts. The simulator's handler ends the simulated run
+// and reports a bug.
 CheckHandler set_check_handler(CheckHandler handler);
 
 // The macro CHECK calls these functions when its condition is false. Other code should use the

@@ -1,9 +1,5 @@
-// draw() computes pseudo-random numbers by hashing a seed together with a few integers that say
-// what the number is for. For an election timeout, for example, these are the node, the term and
-// the number of the attempt.
-//
-// Unlike an ordinary generator, draw() has no state that must be shared, saved or restored. And if
-// a change to the code adds or removes one random number, all the other numbers stay the same.
+// draw() computes pseudo-random numbers by hashing, so it has no state to share, save or restore.
+// And if a code change adds or removes one random number, all the others stay the same.
 #pragma once
 
 #include <cstdint>

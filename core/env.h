@@ -1,8 +1,5 @@
-// The interfaces Clock, Network and Disk. A node uses the outside world only through these
-// interfaces.
-//
-// There are two implementations. The one in sim/ simulates time, messages and files, and injects
-// faults. The one in net/ uses the operating system.
+// A node uses the outside world only through the interfaces Clock, Network and Disk. sim/ simulates
+// them and injects faults, and net/ implements them with the operating system.
 //
 // A node needs no locks, because only one thread at a time runs its code, including its callbacks.
 // A callback never runs inside the call that requested it, and never after the node was destroyed.
@@ -36,12 +33,12 @@ class Clock {
 };
 
 // The network as one node sees it.
+// - A message between nodes can be lost, delayed, duplicated or reordered.
+// - A message to a client can be delayed, or lost with the connection, but never arrives twice.
 class Network {
  public:
   virtual ~Network() = default;
-  // Sends `envelope` to its receiver, and returns at once. A message between nodes can be lost,
-  // delayed, delivered several times, or overtaken by later messages. A message to a client can be
-  // delayed, or lost together with the connection, but it never arrives twice.
+  // Sends `envelope` to its receiver, and returns at once.
   virtual void send(Envelope&& envelope) = 0;
 };
 

@@ -1,6 +1,4 @@
-// NodeLimits: the limits of a node that can be changed while it is running. NodeConfig and
-// ServerOptions inherit from this struct, so each limit and its default value are declared only
-// here.
+// NodeLimits: the limits of a node that can be changed while it is running.
 //
 // To add a limit:
 // 1. Declare it here.
@@ -16,6 +14,8 @@
 
 namespace tally {
 
+// NodeConfig and ServerOptions inherit from this struct, so each limit and its default value are
+// declared only here.
 struct NodeLimits {
   // The longest time that a request may wait at this node. After this time, the node gives up. A
   // write then gets the outcome kUnknown, and a read gets kNotApplied (see core/wire/message.h).
@@ -27,32 +27,21 @@ struct NodeLimits {
   // that would add more. It still accepts commands that change existing records.
   uint64_t record_count_max = 1'000'000;
 
-  // The next four limits decide whether a command succeeds, so all nodes must use the same values
-  // for them. The leader therefore writes its values into the log, together with the commands.
-  // Every node uses the values from the log instead of its own.
+  // The next four limits decide whether a command succeeds, so all nodes must agree on them. The
+  // leader therefore writes its values into the log, and every node uses those.
 
   // A client session ends if it is not used for this long. Time is measured by the timestamps that
   // the leader writes into the log entries.
   Duration session_timeout = std::chrono::minutes(10);
-  // The largest number of open sessions. At this limit, the cluster refuses to open new sessions.
-  // It never closes old ones to make room.
-  //
-  // Ordinary Redis clients do not open sessions, so the nodes open sessions on their behalf. Part
-  // of this limit is reserved for that purpose (see usable_sessions()). Otherwise, other clients
-  // could take all sessions and leave none for Redis.
+  // The largest number of open sessions. At this limit, the cluster refuses new sessions, and never
+  // closes old ones to make room. Some sessions are reserved (see usable_sessions()).
   uint64_t session_count_max = 100'000;
-  // The largest number of idempotency keys that the cluster remembers. A client sends such a key
-  // with a command, so that the command is not executed twice if the client repeats it.
-  //
-  // A client can also ask "was the command with this key executed?". If not, the cluster stores the
-  // key, so that the command is rejected if it arrives late. Part of this limit is reserved for the
-  // keys that are stored in this way (see usable_keys()).
+  // The largest number of idempotency keys that the cluster remembers in order to recognise
+  // repeated commands. Part of this room is reserved (see usable_keys()).
   uint64_t key_count_max = 1'000'000;
-  // The largest number of idempotency keys that the cluster remembers for one client IP address. At
-  // this limit, it refuses commands with new keys from that address.
-  //
-  // When the table of keys is getting full, an address may be refused earlier, so that a single
-  // client cannot take all the remaining room (see Keys::has_room_for()).
+  // The largest number of idempotency keys for one client IP address. A nearly full table may
+  // refuse new keys sooner, so that one client cannot take all the remaining room (see
+  // Keys::has_room_for()).
   uint64_t origin_key_count_max = 250'000;
 
   // The largest number of commands in one log entry. Commands that reach the leader at about the
@@ -71,15 +60,13 @@ struct NodeLimits {
   uint64_t kept_log_bytes = uint64_t{16} << 20;
 };
 
-// Returns how many of the cluster's `count_max` sessions ordinary clients may use: 90 %. The rest
-// is reserved for the nodes themselves, which need sessions to serve Redis clients, for example.
+// Returns how many of `count_max` sessions ordinary clients may use: 90 %. The rest is reserved, so
+// that nodes can still open sessions on behalf of Redis clients, which open none themselves.
 constexpr uint64_t usable_sessions(uint64_t count_max) { return count_max - count_max / 10; }
-// The cluster can store `count_max` idempotency keys. Returns how many of them new commands may
-// take up: 95 %.
+// Returns how many of `count_max` idempotency keys new commands may use: 95 %.
 //
-// The other 5 % are reserved for the question "was my command executed?", because answering "no"
-// also stores a key. The command may still be on its way. The stored key makes the cluster reject
-// the command when it arrives, so the answer stays true.
+// The rest is reserved for clients that ask "was my command executed?". Answering "no" stores the
+// key, so that the cluster rejects the command if it arrives late.
 constexpr uint64_t usable_keys(uint64_t count_max) { return count_max - count_max / 20; }
 
 // The upper limit of NodeLimits::entry_command_count_max.

@@ -1,8 +1,6 @@
-// Converts integers to little-endian bytes, and back. Everything that Tally stores, sends or hashes
-// goes through these functions.
-//
-// The bytes must not depend on the byte order of the computer, or on gaps between the members of a
-// struct. So integers are converted one at a time, and structs are never copied as a whole.
+// Converts integers to little-endian bytes, and back. Tally uses this for everything that it
+// stores, sends or hashes. It never copies whole structs, whose bytes depend on the computer's byte
+// order and on padding.
 #pragma once
 
 #include <bit>

@@ -1,9 +1,7 @@
 // MapCapture reads all elements of a std::map as they were when the capture began, even if the map
 // changes in the meantime. State machines use it for snapshots of large states.
 //
-// The owner of the map must call keep() before it changes an element. If MapCapture has not read
-// this element yet, keep() copies the old value. These copies are the only cost of a capture, and
-// each element is copied at most once.
+// It copies only the elements that change before they are read, and each at most once.
 #pragma once
 
 #include <functional>
@@ -28,9 +26,8 @@ class MapCapture {
   MapCapture(const MapCapture&) = delete;
   MapCapture& operator=(const MapCapture&) = delete;
 
-  // Saves an element's old value, so that the snapshot still shows the map as it was at the start.
-  // The owner of the map must call this function before it changes, adds or removes an element.
-  // `value` is the element's current value, or null if the element does not exist.
+  // The owner of the map must call this before it changes, adds or removes an element, so that the
+  // old value is saved. Pass the current value, or null if the element does not exist.
   void keep(KeyView key, const Value* value) {
     is_next_known_ = false;
     // No copy is needed if read() has already passed this key, or if a copy exists already.
@@ -39,10 +36,8 @@ class MapCapture {
     before_.emplace(key, value == nullptr ? std::nullopt : std::optional<Value>(*value));
   }
 
-  // Calls `use(key, value)` for the next element of the map, in the order of the keys. `value` is
-  // the value that the element had when this object was created. If the element was added later,
-  // this call only steps over it, and returns true without calling `use`. Returns false if there
-  // are no more elements.
+  // Advances to the next key, and calls `use(key, value)` if that key existed when the capture
+  // began. `value` is the value from that time. Returns false if no keys are left.
   template <class Use>
   bool read(Use use) {
     if (!is_next_known_) next_ = last_ ? map_.upper_bound(KeyView(*last_)) : map_.begin();
@@ -58,6 +53,7 @@ class MapCapture {
     }
     if (has_next && KeyView(next_->first) == KeyView(copy->first)) ++next_;
     last_ = Key(KeyView(copy->first));
+    // An empty copy stands for an element that was added later, so only step over it.
     if (copy->second) use(KeyView(copy->first), *copy->second);
     before_.erase(copy);
     return true;

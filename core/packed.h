@@ -77,11 +77,8 @@ class PackedReader {
       const auto byte = static_cast<uint8_t>(rest_[i]);
       value |= uint64_t{byte & 0x7Fu} << (7 * i);
       if ((byte & 0x80) != 0) continue;
-      // `byte` is the last byte of the number. Check two things:
-      // - It must not be 0 unless it is the only byte, because the encoding would be needlessly
-      //   long.
-      // - If it is the tenth byte, it must be 1, because the first nine already hold 63 of the 64
-      //   bits.
+      // Reject a needlessly long encoding: the last byte may be 0 only if it is the only byte.
+      // Also reject an overflow: nine bytes hold 63 of the 64 bits, so a tenth byte must be 1.
       const bool valid = (byte != 0 || i == 0) && (i + 1 < kPackedNumberBytesMax || byte == 1);
       if (!valid) break;
       rest_.remove_prefix(i + 1);

@@ -26,17 +26,16 @@
 
 namespace tally {
 
-// Reads the state of a state machine as it was when StateMachine::begin_snapshot() was called. The
-// state is read as a series of byte strings, called items. The state machine decides what an item
-// contains, for example one record.
+// Reads the state of a state machine as a series of byte strings, called items. The state machine
+// decides what an item contains, for example one record. Equal states must give equal items in the
+// same order on all nodes.
 class SnapshotSource {
  public:
   virtual ~SnapshotSource() = default;
-  // Sets `item` to the next item of the snapshot, such as one record. Returns false if there are no
-  // more items.
+  // Sets `item` to the next item. Returns false if there are no more.
   //
-  // Each call should be quick, because the node cannot apply commands meanwhile. If an item needs
-  // more time, return true and leave `item` empty. The node then calls read() again.
+  // A slow call delays commands. If you need more time, leave `item` empty and return true. The
+  // node then calls read() again.
   // REQUIRES: `item` is empty.
   virtual bool read(std::string& item) = 0;
 };
@@ -45,37 +44,34 @@ class StateMachine {
  public:
   virtual ~StateMachine() = default;
 
-  // Returns an empty string if `command` is valid, and otherwise a message that says what is wrong
-  // with it. The leader checks this before a command enters the log, so apply() gets only valid
-  // commands. The result must depend only on the command, and not on the state, because the state
-  // may change before the command is applied.
+  // Returns what is wrong with `command`, or an empty string if it is valid. The result must not
+  // depend on the state, because the state may change before the command is applied.
   virtual std::string command_error(std::string_view command) const = 0;
 
   // Returns how many records the state contains, for example how many counters. Nodes use this
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state
   // machine that does not override this function has no such limit.
   virtual uint64_t record_count() const { return 0; }
-  // Returns how many records `command` would add to the state. The caller uses this to check that
-  // the command fits into the remaining room, which is `enough` records.
+  // Returns how many records `command` would add. The node uses this to check that the command fits
+  // into the remaining room, which is `enough` records.
   //
-  // The function must never underestimate. To save work, it may overestimate, as long as the result
-  // does not exceed `enough`. For example, if `enough` is 100 and the command adds at most 3
-  // records, it may just return 3.
+  // To save work, the result may be too high, as long as it does not exceed `enough`. It must never
+  // be too low.
   // REQUIRES: command_error(command) is empty.
   virtual uint64_t added_record_count(std::string_view command, uint64_t enough) const {
     static_cast<void>(command), static_cast<void>(enough);
     return 0;
   }
 
-  // Applies a command, and appends the answer for the client to `reply`. Returns false if the state
-  // machine refuses the command. In this case, the state must not change, and `reply` should say
-  // why. `time` is the log time, which is the time that the leader has written into the log entry.
-  // It never goes back.
+  // Applies a command, and appends the answer for the client to `reply`. To refuse the command,
+  // leave the state unchanged, say why in `reply`, and return false.
+  //
+  // `time` is the timestamp of the log entry, and never goes back. `command` is always valid,
+  // because the leader logs only commands that pass command_error().
   virtual bool apply(LogTime time, std::string_view command, std::string& reply) = 0;
 
-  // Answers a query from the current state. Appends the answer to `reply`. Returns false if the
-  // query is not valid. `reply` is then a message that says what is wrong. `query` can be any
-  // bytes, because it comes directly from a client.
+  // Answers a query, and appends the answer to `reply`. The query comes directly from a client, so
+  // it can be any bytes. If it is not valid, say why in `reply`, and return false.
   virtual bool read(std::string_view query, std::string& reply) const = 0;
 
   // Returns a hash of the state. Equal states must have equal hashes on all nodes. Nodes use the
@@ -85,9 +81,8 @@ class StateMachine {
 
   // ---- Snapshots
 
-  // Begins a snapshot, and returns an object from which the state can be read item by item. The
-  // object must return the state as it was at this call, even if further commands are applied in
-  // the meantime. Equal states must give equal items in the same order on all nodes.
+  // Returns an object that reads the state as it is now, even if further commands are applied while
+  // it reads.
   // REQUIRES: the object from the previous call has been destroyed.
   virtual std::unique_ptr<SnapshotSource> begin_snapshot() = 0;
 

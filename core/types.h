@@ -1,7 +1,4 @@
 // Basic types that all parts of Tally use: ids, positions in the log, and times.
-//
-// Every kind of id has its own type. Ids of different kinds cannot be compared, added or converted.
-// So code that confuses two arguments does not compile.
 #pragma once
 
 #include <chrono>
@@ -10,8 +7,10 @@
 
 namespace tally {
 
-// An integer type for one kind of number, such as terms. It cannot be mixed with other kinds, such
-// as log indexes. Each kind has its own `Tag`, which is a type that is declared but never defined.
+// An integer type for one kind of number, such as terms. Different kinds cannot be mixed, so code
+// that confuses a term with a log index does not compile.
+//
+// Each kind has its own `Tag`, a type that is declared but never defined.
 template <class Tag>
 class Tagged {
  public:
@@ -49,10 +48,10 @@ using NodeId = Tagged<struct NodeIdTag>;
 // The number that identifies the sender or receiver of a message. For a node, it equals the NodeId.
 // For a client's connection, it is kFirstClient or higher.
 using Endpoint = Tagged<struct EndpointTag>;
-// Identifies a client's computer by its IP address, so that the nodes can set limits for each
-// computer. An IPv4 address is used whole. Of an IPv6 address, only the first half is used, because
-// a computer can usually change the second half freely. 0 means that the address is unknown, or
-// that the client is exempt from the limits.
+// A client's IP address, used for limits per computer. 0: unknown, or exempt from the limits.
+//
+// Only the first half of an IPv6 address counts, because a computer can usually change the second
+// half freely.
 using Origin = Tagged<struct OriginTag>;
 
 // A 128-bit value that is unique in practice: either random bits, or the hash of a text.
@@ -101,9 +100,10 @@ using Duration = std::chrono::nanoseconds;
 using Time = std::chrono::time_point<NodeClock, Duration>;
 inline constexpr Time kNever = Time::max();
 
-// The time that the leader writes into every log entry, in nanoseconds. It is 0 at the first entry
-// of the log, never goes back, and stands still while there is no leader. State machines and
-// sessions use only this time. So a session expires at the same log entry on all nodes.
+// The timestamp that the leader writes into every log entry, in nanoseconds since the first entry.
+// It never goes back, and stands still while there is no leader.
+//
+// State machines and sessions use no other clock, so that all nodes see the same time.
 using LogTime = Tagged<struct LogTimeTag>;
 
 }  // namespace tally

@@ -27,12 +27,8 @@ std::string quoted(std::string_view bytes) {
   return text + (bytes.size() > kTextBytesMax ? "\"..." : "\"");
 }
 
-// Describes the first command in the log entry `index`, and says how many more commands the entry
-// contains.
-//
-// The text leaves out session secrets and idempotency keys, so that people can safely share it when
-// they ask for help. The cluster executes only one request per idempotency key. So an attacker who
-// knows a key could block the real request, by sending another request with that key first.
+// Describes the first command in the log entry `index`, and says how many more follow. The text
+// leaves out session secrets and idempotency keys, so that people can safely share it.
 std::string commands_text(uint64_t index, std::string_view data) {
   std::string text;
   size_t count = 0;
@@ -53,6 +49,8 @@ std::string commands_text(uint64_t index, std::string_view data) {
         text = fmt::format("session {} request {}: {}", command.session.number, command.sequence,
                            what);
         break;
+      // Do not print the key. The cluster executes only one request per key, so an attacker could
+      // block the real request by using its key first.
       case LogCommand::Kind::kExecuteOnce: text = "request with a key: " + what; break;
     }
   }
@@ -127,12 +125,13 @@ std::string Dump::run(size_t& wrong) {
 }
 
 // Returns the offset of the next valid record at `from` or later, or the size of the file if there
-// is none. The checksum is computed only where the bytes look like a record header. Computing it at
-// every offset could take quadratic time.
+// is none.
 size_t Dump::next_record(size_t from) const {
   for (size_t at = from; at + kRecordHeaderBytes <= bytes_.size(); at += kRecordAlignment) {
     const char* head = bytes_.data() + at;
     const auto type = static_cast<uint8_t>(head[kRecordTypeAt]);
+    // Compute the checksum only where the bytes look like a record header. Computing it at every
+    // offset could take quadratic time.
     const bool plausible = type != 0 && type <= static_cast<uint8_t>(RecordType::kWhole) &&
                            head[kRecordTypeAt + 1] == 0 && head[kRecordTypeAt + 2] == 0 &&
                            head[kRecordTypeAt + 3] == 0;

@@ -1,10 +1,10 @@
-// Dump: shows a file of the data directory as text, for people who examine a damaged directory. The
-// text leaves out the secrets with which clients prove that a session is theirs. So an attacker who
-// reads the text cannot take over a session.
+// Dump shows a file of the data directory as text, for people who examine a damaged directory. It
+// accepts any bytes and never fails.
 //
-// Dump checks whether each record is valid, is in the right place, and belongs to the right node.
-// It does not decide whether unreadable bytes are damage or an unfinished write, because that is
-// the task of recovery. It accepts any bytes and never fails.
+// Dump checks that each record is valid, is in the right place, and belongs to the right node. Only
+// recovery decides whether invalid bytes are damage or an unfinished write.
+//
+// The text leaves out the clients' session secrets, so that a reader cannot take over a session.
 #pragma once
 
 #include <string>

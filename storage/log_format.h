@@ -1,10 +1,8 @@
-// The byte layout of the log: the names of segment files, and the five record types that only the
-// log uses (kSegment, kBatch, kHardState, kReset, kWhole). They are records as defined in
-// core/wire/record.h. storage/README.md describes them byte for byte.
+// The format of the log: the names of segment files, and the record types that only the log uses.
+// core/wire/record.h defines records in general, and storage/README.md describes every byte.
 //
-// Everything that reads or writes the log uses these functions, so there is only one parser for
-// this format. Nothing here accesses a disk. The functions that read accept any bytes, valid or
-// not.
+// All code that reads or writes the log uses these functions, so the format has only one parser.
+// They never access a disk, and the functions that read accept even invalid bytes.
 #pragma once
 
 #include <compare>
@@ -20,9 +18,8 @@ namespace tally {
 
 // The version of the log's format. This program refuses a log with any other version.
 inline constexpr uint64_t kLogFormatVersion = 10;
-// The smallest allowed size of a segment file, in bytes. A shorter file is damaged. A crash cannot
-// leave a short segment behind, because each segment is prepared under a temporary name, and is
-// renamed only when it has its full size on disk.
+// A segment file with fewer bytes than this is damaged. A crash cannot leave such a file, because a
+// segment gets its final name only once its full size is durable.
 inline constexpr uint64_t kSegmentBytesMin = 1024;
 inline constexpr size_t kSegmentRecordBytes = record_bytes(112);
 inline constexpr size_t kBatchRecordBytes = record_bytes(48);
@@ -41,14 +38,11 @@ struct LogPosition {
 
 // The first record of a segment file (type kSegment). The node writes it together with the
 // segment's first data.
-//
-// The node always syncs the previous segment before it writes this header. So if recovery finds
-// this header, it knows that the previous segment was durable up to `previous_end`.
 struct SegmentHeader {
   uint64_t number = 0;  // the segment's number, which is also in the file's name
   Identity identity;    // the same in all segments of a data directory
-  // The position at which the data in the previous segment file ends. {0, 0} if this is the first
-  // file of the log.
+  // The position at which the data in the previous segment ends, or {0, 0} in the log's first file.
+  // The node syncs that data before writing this header, so recovery knows that it was durable.
   LogPosition previous_end;
   // The newest term and vote that the log had stored before this segment began.
   HardState hard_state;
@@ -58,10 +52,7 @@ struct SegmentHeader {
   // this, it has lost its end, so the log is damaged.
   uint64_t file_bytes = 0;
   // True if the node found its old log damaged, and began a new log with this file. Recovery then
-  // ignores all earlier files, and the field `previous_end` above is {0, 0}.
-  //
-  // The leader repairs the node by sending it the lost data again. The node marks the end of this
-  // repair with a special record (type kWhole).
+  // ignores all earlier files.
   bool begins_repair = false;
 };
 
@@ -72,29 +63,19 @@ struct BatchHeader {
   // sector to the wrong place. So recovery accepts a header only if it finds the header at this
   // position.
   LogPosition own;
-  // The id of the data directory. Recovery accepts a header only if it contains this id. A client
-  // could send a command whose bytes look like a header, but clients do not know the id. So
-  // recovery never mistakes such a command for a real header.
+  // The id of the data directory. Clients do not know this id, so they cannot send a command whose
+  // bytes recovery would mistake for a header.
   uint64_t directory_id = 0;
-  // The position up to which the log was already synced when the node wrote this header. A crash
-  // cannot lose synced data. So if a restarted node finds missing or invalid data before this
-  // position, it knows that the log is damaged.
+  // The log was already synced up to this position when the node wrote this header. A crash cannot
+  // lose synced data, so missing or invalid data before this position is damage.
   LogPosition proven;
-  // The total size of the records that follow this header in the batch. A batch can contain the
-  // following records, in this order:
-  // 1. a new term and vote (kHardState);
-  // 2. a mark that a snapshot has replaced all earlier entries (kReset);
-  // 3. a mark that a damaged log is now fully repaired (kWhole);
-  // 4. log entries.
+  // The total size of the records that follow this header in the batch.
   uint64_t body_bytes = 0;
   // The node's term and vote after this batch of records. Every batch header repeats them, even if
   // they have not changed, so the newest header always has the current values.
   HardState hard_state;
-  // The number of this batch. A node numbers its writes to the log (batches) from 1, and keeps
-  // counting even if it has to begin a new log.
-  //
-  // The numbers reveal when a node was restored from an old backup. For example, its log ends with
-  // batch 70, but other nodes remember that it had already written batch 90.
+  // Batches are numbered from 1, and the count continues even in a new log. Other nodes remember
+  // these numbers, so they can tell when a node was restored from an old backup.
   uint64_t number = 0;
 };
 
@@ -114,6 +95,8 @@ std::optional<uint64_t> segment_number(std::string_view name);
 
 // Each of these functions appends one record to `out`.
 void append_segment_record(const SegmentHeader& header, std::string& out);
+// Within a batch, the records after the header come in this order: kHardState, kReset, kWhole, log
+// entries. Each is optional.
 void append_batch_record(const BatchHeader& header, std::string& out);
 void append_hard_state_record(const HardState& hard_state, std::string& out);
 void append_whole_record(std::string& out);
@@ -125,7 +108,8 @@ bool to_segment_header(const RecordView& record, SegmentHeader& header);
 bool to_batch_header(const RecordView& record, BatchHeader& header);
 bool to_hard_state(const RecordView& record, HardState& hard_state);
 bool to_reset(const RecordView& record, EntryMark& base);
-// Returns true if `record` says that the repair of the node's damaged log is complete.
+// Returns true if `record` says that the repair of the node's damaged log is complete: the leader
+// has sent the lost data again.
 bool is_whole_mark(const RecordView& record);
 // Returns the term and the vote as a text for people, for example "term 5, vote for 3".
 std::string hard_state_text(const HardState& hard_state);
@@ -133,9 +117,8 @@ std::string hard_state_text(const HardState& hard_state);
 // Returns 0 if `record` is not a kSegment record.
 uint64_t segment_format_version(const RecordView& record);
 
-// Calls visit(offset, record) for each valid record in `bytes`, which is a whole segment file or
-// the data of one disk write. Stops at the first bytes that are not a valid record, or when `visit`
-// returns false. Returns the offset at which it stopped.
+// Calls visit(offset, record) for each record in `bytes`. Stops at the first invalid record, or
+// when `visit` returns false. Returns the offset at which it stopped.
 template <class Visitor>
 size_t for_each_record(std::string_view bytes, Visitor&& visit) {
   size_t offset = 0;

@@ -79,11 +79,10 @@ class LogRecovery {
     // a crash has interrupted cannot produce such records, so the file must have been damaged.
     kWrong,
   };
-  // The log is written in batches, and the header of each batch says how much of the log had
-  // already been synced. A Claim is one such statement: "the log was synced up to `proven`". The
-  // fields `file` and `offset` are only for error messages, and say where the header was found.
+  // A batch header's statement that the log had already been synced up to `proven`.
   struct Claim {
     LogPosition proven;
+    // Where the header was found. Used only in error messages.
     std::string file;
     uint64_t offset = 0;
   };
@@ -142,9 +141,8 @@ class LogRecovery {
   LogPosition end_;
   // The newest entry that has been replayed.
   EntryMark last_;
-  // The furthest position up to which the log is known to have been synced. Recovery learns it from
-  // the batch headers that it finds after the valid part of the log. If the valid part ends before
-  // this position, synced data is missing, so the log is damaged.
+  // How far the log was synced, according to the batch headers found after its valid part. If the
+  // valid part ends before this position, the log is damaged.
   Claim claim_;
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
@@ -204,9 +202,8 @@ Recovered LogRecovery::run(LogTail& tail) {
 
 // ---- Reporting damage, and preparing a new log to replace a damaged one ----
 
-// Keeps track of the newest term and vote in the log, and of the highest batch number. Called for
-// the header of each segment file and of each batch of entries. `at` is the header's position. For
-// a segment's header, `batch` is 0.
+// Keeps track of the newest term and vote, and of the highest batch number. Call this for each
+// header, with its position in `at`. For a segment header, `batch` is 0.
 void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
   newest_batch_ = std::max(newest_batch_, batch);
   if (at < newest_) return;
@@ -238,17 +235,18 @@ bool LogRecovery::check_reach() {
                         last_batch_, known_batch_));
 }
 
-// Prepares a new, empty log to replace the damaged one. Every segment and every batch has a header
-// with the node's term and vote, and the new log takes both from the newest valid header. If there
-// is none, or if the damage may have destroyed a newer one, the node cannot know how it last voted.
-// Its vote is then marked as unknown (kForgottenVote).
+// Prepares a new, empty log to replace the damaged one.
 void LogRecovery::prepare_repair(LogTail& tail) {
+  // Find the newest valid segment header or batch header. The new log takes its term and vote from
+  // there.
   for (const SegmentFile& file : files_) {
     if (file.started) see_header({file.number, 0}, file.header.hard_state, 0);
     read_range(file, file.size);
     claim_ = {};
     collect_claims(file, 0);
   }
+  // If there is no valid header, or if the damage may have destroyed a newer one, the node cannot
+  // know how it last voted.
   bool lost = newest_ == LogPosition{} || newest_batch_ < known_batch_;
   for (const SegmentFile& file : files_) {
     lost = lost || (file.shortened && file.number >= newest_.segment);
@@ -289,8 +287,7 @@ void LogRecovery::tell_damage() {
 }
 
 // Returns a text such as "at index 42", which tells the user where in the log the damaged `segment`
-// begins. This function is for damage that was found before any log entries were read. So it must
-// read the earlier segments itself to find the index.
+// begins.
 std::string LogRecovery::index_before(uint64_t segment) {
   chain_.clear();
   const SegmentFile* next = nullptr;
@@ -299,6 +296,8 @@ std::string LogRecovery::index_before(uint64_t segment) {
     if (files_[i].number < segment) chain_.push_back(i);
     if (files_[i].number > segment && next == nullptr) next = &files_[i];
   }
+  // The damage was found before any entries were read, so replay the earlier segments now to find
+  // the index.
   for (size_t i = 0; i < chain_.size() && replay_segment(i);) ++i;
   if (!chain_.empty() || segment == 1) {
     return fmt::format("at index {}", last_.index.value() + 1);
@@ -536,9 +535,8 @@ LogRecovery::Batch LogRecovery::parse_batch(LogPosition at, uint64_t limit) {
     return Batch::kWrong;
   }
   batch_number_ = header.number;
-  // If the header says that this batch of log records extends beyond the end of the file, the batch
-  // is incomplete. This happens when a batch is too large for the preallocated file, and a crash
-  // interrupts the write before the file has grown.
+  // The batch can extend beyond the end of the file if it was too large for the preallocated space,
+  // and a crash interrupted the write before the file had grown.
   if (header.body_bytes > rest.size() - consumed) return Batch::kBroken;
   batch_bytes_ = consumed + header.body_bytes;
   const Batch body = parse_body(rest.substr(consumed, header.body_bytes));
@@ -603,12 +601,11 @@ void LogRecovery::apply_batch() {
   }
   if (batch_entries_.empty()) return;
   const LogIndex first = batch_entries_.front().index;
+  // In Raft, a new entry replaces the old entry at its index and all later ones. A batch that
+  // begins before all entries recovered so far therefore replaces them all.
   if (first <= result_.base.index) {
-    // In Raft, a new entry replaces the old entry at its index and all later ones. This batch
-    // begins before all entries that were recovered so far, so it replaces them all.
-    //
-    // `base` is the entry just before the log's first entry. Compaction has removed it, so its term
-    // is unknown. Use the term 0 for now. join_snapshot() corrects `base` later.
+    // The entry before `first` was compacted, so its term is unknown. Use 0 for now.
+    // join_snapshot() corrects it later.
     result_.base = EntryMark{first - 1, Term(0), LogTime(0)};
     result_.entries.clear();
   } else {
@@ -657,9 +654,8 @@ void LogRecovery::cut(const SegmentFile& file, uint64_t offset, uint64_t bytes) 
                   file.name, offset, last_.index.value());
 }
 
-// Examines the bytes after the last valid write to the log. Returns false if they show that the log
-// is damaged. Zeros are not damage, and neither are the remains of a write that a crash has
-// interrupted. Also records in `tail` where the log ends.
+// Examines the bytes after the last valid batch, and returns false if they show that the log is
+// damaged. Also records in `tail` where the log ends.
 bool LogRecovery::judge_rest(LogTail& tail) {
   tail.end = end_;
   tail.last = last_;
@@ -680,12 +676,15 @@ bool LogRecovery::judge_rest(LogTail& tail) {
       collect_claims(file, from);
       cut(file, from, rest_bytes);
     } else if (file.number == end_.segment) {
+      // An unfinished write is never overwritten. This file has none, so the log can continue here.
       tail.capacity = file.size;
     } else if (i + 1 == files_.size() && file.size == segment_bytes_) {
       tail.has_spare = true;
       --tail.last_number;
     }
   }
+  // Zeros and the remains of an interrupted write are not damage, unless a header proves that this
+  // part of the log was synced.
   if (claim_.proven <= end_) return true;
   const bool in_last = claim_.proven.segment == end_.segment;
   return damaged(segment_name(claim_.proven.segment), in_last ? end_.offset : 0,
@@ -728,6 +727,7 @@ void join_snapshot(const Identity& expected, const std::string& damage, LogTail&
     return;
   }
   if (covered.index < result.base.index) {
+    // The log begins too late, leaving a gap after the snapshot.
     result.outcome = Recovered::Outcome::kDamaged;
     result.message = fmt::format(
         "{}: the log begins behind index {}, and no snapshot covers what came before{}{}; {}",
@@ -763,13 +763,14 @@ void join_snapshot(const Identity& expected, const std::string& damage, LogTail&
   };
   const bool holds = covered.index <= last && term_at(covered.index) == covered.term;
   if (!holds) {
+    // The log ends before the snapshot's last entry, or has a different entry there. Drop all
+    // entries, so that the next one directly follows the snapshot.
     result.base = covered;
     result.entries.clear();
     tail.reset_owed = true;
   } else if (result.base.index > LogIndex(0) && result.base.term == Term(0)) {
-    // Raft needs the term of the entry just before the log's first entry, but that term is unknown.
-    // The term of the snapshot's last entry is known. So make the log begin right after the
-    // snapshot, by dropping the entries that the snapshot covers.
+    // Raft needs the term of the entry just before the log begins, but that term is unknown. So
+    // make the log begin right after the snapshot's last entry, whose term is known.
     result.entries.erase(
         result.entries.begin(),
         result.entries.begin() + static_cast<std::ptrdiff_t>(covered.index - result.base.index));

@@ -33,9 +33,8 @@ struct LogTail {
   // The position just after the last complete and valid write to the log. {0, 0} if the log has no
   // file yet.
   LogPosition end;
-  // The size of the segment file in which the log ends, or 0 if the node cannot append to that
-  // file. The value is 0 if there is no file yet, or if a crash has left an unfinished write in the
-  // file. Such a write is never overwritten, so the log continues in a new file.
+  // The size of the segment file in which the log ends. 0 if the log must continue in a new file:
+  // there is no file yet, or a crash has left an unfinished write in it.
   uint64_t capacity = 0;
   // The number of the newest segment file, not counting an unused file that was created in advance
   // (see `has_spare`).
@@ -49,9 +48,8 @@ struct LogTail {
   std::vector<Begun> begun;
   // The lowest segment number for which a file exists.
   uint64_t first_number = 1;
-  // The highest batch number that this node is known to have used. Each write to the log is one
-  // batch, and new batches get higher numbers. Nodes tell each other their batch numbers. So if the
-  // end of the log was lost, this value may come from another node.
+  // The highest batch number that this node is known to have used. If the end of the log was lost,
+  // this value may come from another node that remembers it.
   uint64_t last_batch = 0;
   // The newest entry that the log itself contains. A snapshot can cover newer entries.
   EntryMark last;
@@ -70,21 +68,18 @@ struct LogTail {
 };
 
 // Reads the log and finds out whether it is damaged. Blocks until it has finished.
-// - `expected` names the node to which the log must belong.
-// - `segment_bytes` is the size that a new segment file must have.
-// - `known_batch` says how far the log must reach. Each write to the log (a batch) has a number. If
-//   the log ends before the batch with this number, it is damaged.
-// - `tail` receives the position at which the log ends, and what else is needed to append to it.
+// - `expected`: the node to which the log must belong.
+// - `segment_bytes`: the size of a new segment file.
+// - `known_batch`: the log is damaged if it ends before the batch with this number.
+// - `tail`: receives what is needed to append to the log.
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 
-// Checks that the recovered log agrees with the snapshot in `result`:
-// - If the log ends before the snapshot's last entry, or has a different entry there, all log
-//   entries are dropped. The next entry will then directly follow the snapshot.
-// - If the log begins too late, leaving a gap after the snapshot, the result is kDamaged.
+// Makes the recovered log agree with the snapshot in `result`, dropping log entries if necessary.
+// If there is a gap between the snapshot and the log, the result is kDamaged.
 //
-// `expected` is the identity of the node. `damage` is a text about the damaged snapshot files that
-// recovery had to skip. It is empty if there were none.
+// `expected` is the node's identity. `damage` describes the damaged snapshot files that recovery
+// has skipped, and is empty if there were none.
 void join_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
                    Recovered& result);
 

@@ -10,10 +10,9 @@
 namespace tally {
 namespace {
 
-// Each new file of the log is filled with zeros in advance, one chunk at a time. Returns the size
-// of a chunk. Chunks are small because a sync of the log may have to wait until the disk has
-// written one.
+// Returns how many bytes to write at a time when a new segment file is filled with zeros.
 constexpr uint64_t fill_chunk_bytes(uint64_t segment_bytes) {
+  // Keep the writes small, because a sync of the log may have to wait for one of them.
   constexpr uint64_t kMost = uint64_t{128} << 10;
   return std::min(kMost, segment_bytes / 4);
 }
@@ -54,6 +53,8 @@ bool SegmentFiles::open_next(const LogPosition& log_end) {
   return true;
 }
 
+// The spare segment is created under a temporary name, filled with zeros, synced and renamed. Then
+// the directory is synced.
 void SegmentFiles::prepare_spare(const LogPosition& log_end) {
   if (spare_ == Spare::kNone) {
     create_spare();
@@ -71,6 +72,8 @@ void SegmentFiles::prepare_spare(const LogPosition& log_end) {
 // has used about half of the room that it had in the current one.
 bool SegmentFiles::spare_is_due(const LogPosition& log_end) const {
   if (log_end.segment > last_number_) return true;
+  // After a restart, the current file may already be nearly full. The next file must then be
+  // prepared faster.
   const uint64_t left = segment_bytes_ - std::min(segment_bytes_ - 1, resumed_at_);
   const uint64_t pace = 2 * segment_bytes_ / left;
   return spare_filled_ < pace * (log_end.offset - resumed_at_);
@@ -93,9 +96,6 @@ void SegmentFiles::fill_spare() {
 // ---- Removing segments
 
 // Removes one segment file that is no longer needed, if there is one.
-//
-// Files are removed in the order of their numbers, oldest first. This includes any file that is not
-// part of the log because a crash has left it without a valid header.
 void SegmentFiles::maybe_remove() {
   if (removing_ != Removing::kNothing) return;
   if (!obsolete_.empty()) {
@@ -108,6 +108,8 @@ void SegmentFiles::maybe_remove() {
     const bool free = begun_.size() >= 2 && begun_[1].last_before <= released_ &&
                       begun_[1].number <= open_number_;
     if (!free) return;
+    // Remove the file with the lowest number, even if it is not part of the log because a crash has
+    // left it without a valid header.
     removing_ = Removing::kOldest;
   }
   disk_.remove(removing_name(), kRemove);
@@ -124,9 +126,9 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
     disk_.truncate(spare_name_, 0, kTruncate);
     return Result::kNothing;
   }
-  // These calls only prepare the next log file, which holds no data yet. If one of them fails
-  // because the disk is full, it can simply be repeated later. A failed sync is never safe to
-  // repeat, because the operating system may already have discarded the unwritten data.
+  // These calls only prepare a file that holds no data yet, so they can be repeated when the disk
+  // has room again. A failed sync is never safe to repeat: the operating system may have discarded
+  // the data.
   const bool can_repeat =
       token == kCreate || token == kTruncate || token == kFill || token == kRename;
   if (status == DiskStatus::kNoSpace && can_repeat) {

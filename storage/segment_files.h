@@ -1,8 +1,5 @@
-// SegmentFiles manages the files of the log, which are called segments. It prepares each segment
-// before the log needs it, and removes segments that are no longer needed.
-//
-// The next segment is called the spare segment. Its file is created under a temporary name, filled
-// with zeros, synced and renamed. Then the directory is synced.
+// SegmentFiles manages the files of the log, which are called segments. It prepares the next
+// segment (the "spare") before the log needs it, and removes segments that are no longer needed.
 //
 // Wal (storage/wal.h) writes the content of the log to these files.
 #pragma once
@@ -41,9 +38,8 @@ class SegmentFiles {
   // Opens the next segment file for writing. Returns false if the file is still being prepared in
   // the background. In that case, try again after on_disk_done() reports that the file is ready.
   bool open_next(const LogPosition& log_end);
-  // Continues to prepare the next segment file. To make later syncs faster, the file is filled with
-  // zeros in advance, little by little as the log grows. Writing the zeros just before a sync of
-  // the log would delay that sync. So call this function right after each sync.
+  // Continues to prepare the next segment file by filling it with zeros. Call this right after each
+  // sync of the log, because writing zeros just before a sync would delay it.
   void prepare_spare(const LogPosition& log_end);
 
   // ---- Removing segments
@@ -69,9 +65,8 @@ class SegmentFiles {
 
   // ---- Disk calls
 
-  // A token is a number that identifies a disk call when it completes. SegmentFiles shares its Disk
-  // with two other classes, so each class has its own range of tokens. The range of SegmentFiles
-  // begins at this value. Wal uses lower tokens, and SnapshotStore uses a higher range.
+  // The lowest token with which this class identifies its disk calls. Wal and SnapshotStore share
+  // the same Disk, so Wal uses lower tokens, and SnapshotStore uses a higher range.
   static constexpr DiskToken kFirstToken = 16;
   enum class Result : uint8_t {
     kNothing,
@@ -124,9 +119,8 @@ class SegmentFiles {
 
   uint64_t open_number_ = 0;
   std::string open_name_;
-  // The offset at which the node resumed writing in the current log file after a restart. 0 if the
-  // node has moved on to a new file since then. A high offset means that the file will soon be
-  // full, so the next file must be prepared faster (see spare_is_due()).
+  // The offset at which writing resumed in the current file after a restart, or 0 once the log has
+  // moved to a new file.
   uint64_t resumed_at_ = 0;
   // The number of the log's newest segment file. The spare segment, which is prepared in advance
   // and not in use yet, has the number last_number_ + 1.

@@ -368,6 +368,8 @@ void SnapshotStore::on_read(DiskToken token, DiskStatus status) {
   CHECK(found != reads_.end());
   RecordView record;
   size_t consumed = 0;
+  // Compare the hash, which is stored in `term`, to detect data from another snapshot. A valid
+  // checksum is not enough, because a disk can write a sector to the wrong file.
   const bool whole = status == DiskStatus::kOk &&
                      read_record(found->bytes, record, consumed) == RecordStatus::kOk &&
                      record.type == RecordType::kPiece && record.index == found->piece &&

@@ -48,9 +48,8 @@ struct SnapshotContent {
   // hashes[i] is the hash of pieces[i] and all pieces before it (see snapshot_hash()).
   std::vector<uint64_t> hashes;
 };
-// Parses the first record of a snapshot file into `content`. This record contains the format
-// version, the node to which the file belongs, and the last log entry that the snapshot covers.
-// Returns an empty string on success, and otherwise an error message.
+// Parses the header, which is the first record of a snapshot file, into `content`. Returns an empty
+// string on success, and otherwise an error message.
 std::string parse_snapshot_header(const RecordView& record, SnapshotContent& content);
 // Parses `bytes`, a whole snapshot file, into `content`. Returns an empty string on success, and
 // otherwise a message that says what is wrong and where.
@@ -60,16 +59,13 @@ class SnapshotStore {
  public:
   explicit SnapshotStore(Disk& disk) : disk_(disk) {}
 
-  // Reads the newest undamaged snapshot into result.snapshot and result.pieces. Blocks until this
-  // is done. Returns a description of the damaged snapshots that it has skipped, or "" if there
-  // were none.
+  // Reads the newest undamaged snapshot into `result`, blocking until it is done. Returns a
+  // description of the damaged snapshots that it skipped, or "" if there were none.
   //
-  // If it finds a snapshot in another format version, it stops, sets result.outcome to kRefused,
-  // and explains why in result.message.
+  // A snapshot in another format version ends the recovery with the outcome kRefused.
   std::string recover(const Identity& expected, Recovered& result);
-  // Prepares the store for use. Call this once, after recover() and before the functions below.
-  // `identity` names the node that owns the directory, and is written into each new snapshot. The
-  // store notifies `client` whenever it has finished writing or reading snapshot data.
+  // Call this once, after recover() and before the functions below. `identity` names the node that
+  // owns the directory. `client` is notified whenever a write or a read has finished.
   void start(const Identity& identity, StorageClient* client);
 
   // These functions do the work of Storage::begin_snapshot(), write_piece(), finish_snapshot(),
@@ -84,9 +80,8 @@ class SnapshotStore {
   // shows who made the call. The SnapshotStore uses the tokens from kFirstToken upwards.
   static constexpr DiskToken kFirstToken = 1 << 8;
   void on_disk_done(DiskToken token, DiskStatus status);
-  // Returns true if `token` belongs to a sync that the store has started, even for a snapshot that
-  // it has since given up. Wal needs to know this: any failed sync may mean that the disk loses
-  // data, so Wal must then stop writing the log.
+  // Returns true if `token` belongs to one of the store's syncs, even for a snapshot that the store
+  // has since given up.
   static bool is_sync(DiskToken token);
 
  private:
@@ -138,9 +133,7 @@ class SnapshotStore {
   // A snapshot file consists of pieces, followed by an end marker. For the newest snapshot,
   // offsets_[i] is the file position of piece i, and offsets_.back() is that of the end marker.
   std::vector<uint64_t> offsets_;
-  // hashes_[i] is the hash stored with piece i of the newest snapshot. When the store reads a
-  // piece, it compares this hash to detect data from another snapshot. A valid checksum is not
-  // enough, because a disk can write a sector to the wrong file.
+  // hashes_[i] is the hash stored with piece i of the newest snapshot.
   std::vector<uint64_t> hashes_;
   // The names of old or damaged snapshot files. The store removes these files as soon as it has
   // written a new snapshot and read it back without errors.

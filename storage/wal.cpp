@@ -83,6 +83,8 @@ void Wal::encode(const StorageWrite& write) {
 size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   const bool with_hard_state = first == 0 && write.hard_state.has_value();
   const size_t entry_count = write.entries.size() - first;
+  // Only the writes that an election needs may use the reserve: a batch without entries, such as a
+  // new term and vote, or a batch whose only entry is a no-op.
   const bool may_use_reserve =
       entry_count == 0 || (entry_count == 1 && write.entries[first].type == EntryType::kNoop);
   const uint64_t reserved = may_use_reserve ? 0 : segment_reserve_bytes(config_.segment_bytes);
@@ -105,9 +107,8 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   Part part;
   part.begin = buffer_.size();
   const LogPosition proven = end_;
-  // Begin a new segment file if the batch does not fit into the current one. The exception is a
-  // segment that is still empty, because a new one would have no more room. In that case, the file
-  // grows to hold the batch.
+  // A batch always counts as fitting into an empty segment, because a new segment would have no
+  // more room. The file then grows to hold the batch.
   const bool fits = end_.offset + kBatchRecordBytes + body_bytes + reserved <= capacity_ ||
                     (capacity_ > 0 && end_.offset == kSegmentRecordBytes);
   if (!fits) encode_segment_header();
@@ -228,6 +229,8 @@ void Wal::maybe_remove_segment() {
 void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
   if (disk_token >= SnapshotStore::kFirstToken) {
     if (status != DiskStatus::kOk && SnapshotStore::is_sync(disk_token)) {
+      // A failed sync may mean that the disk loses data. So stop the log, even though this sync was
+      // only for a snapshot.
       if (failure_.empty()) stop(fmt::format("sync of a snapshot failed: {}", to_string(status)));
       return;
     }
@@ -245,12 +248,12 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
   const Token token = static_cast<Token>(disk_token);
   if (token == kLogWrite && status == DiskStatus::kNoSpace) {
     // The disk is full, so wait until try_again() repeats the write. Waiting is safe, because the
-    // node has not told anybody yet that the data is stored. A failed sync, in contrast, is never
-    // repeated: the code below then makes the log refuse all further writes.
+    // node has not told anybody yet that the data is stored.
     log_waits_ = true;
     return;
   }
   if (status != DiskStatus::kOk) {
+    // Any other failure stops the log for good. In particular, a failed sync is never repeated.
     stop(fmt::format("{} of {} failed: {}", token == kLogWrite ? "write" : "sync",
                      segments_.open_name(), to_string(status)));
     return;

@@ -38,9 +38,7 @@
 namespace tally {
 
 // Returns how many bytes are reserved at the end of each segment file, so that elections still work
-// when the disk is full. Only two kinds of batch (see WalConfig) may use this space:
-// - A batch without log entries, for example one that stores only a new term and vote.
-// - A batch whose only entry is a no-op.
+// when the disk is full.
 constexpr uint64_t segment_reserve_bytes(uint64_t segment_bytes) {
   constexpr uint64_t kMost = uint64_t{64} << 10;  // enough for some hundred hard states
   return segment_bytes / 4 < kMost ? segment_bytes / 4 : kMost;
@@ -52,10 +50,10 @@ struct WalConfig {
   // The largest size of a batch. A batch is the data that the node writes to its log and then syncs
   // in one go. If there is more data to write, it is divided into several batches.
   uint64_t batch_bytes_max = uint64_t{4} << 20;
-  // The log is written in numbered batches. This is the highest batch number that the node is known
-  // to have written, or 0 if unknown. The number comes from another node, or from the file NODE in
-  // the data directory. If the log's last batch has a lower number, for example because somebody
-  // has restored an old backup, recovery treats the log as damaged.
+  // The highest batch number that the node is known to have written, according to a peer or to the
+  // file NODE. 0 if unknown.
+  //
+  // Recovery treats the log as damaged if it ends before this batch, as an old backup would.
   uint64_t known_batch = 0;
 };
 
@@ -106,9 +104,8 @@ class Wal final : public Storage, private DiskClient {
   LogPosition end() const { return end_; }
 
  private:
-  // Tokens that tell Wal which of its disk calls has completed. Wal passes a token with each call,
-  // and the disk hands it back at the end. At most one call with one of these three tokens is in
-  // flight at a time.
+  // Wal passes a token with each disk call, so that it can tell which call has completed. At most
+  // one of these three calls is in flight at a time.
   enum Token : DiskToken { kLogWrite = 1, kLogSync, kRefusal };
   // One disk write, which contains one batch of records. If it is the first write to a segment
   // file, it begins with the file's header. The bytes to write start at buffer_[begin].
@@ -165,9 +162,8 @@ class Wal final : public Storage, private DiskClient {
   std::optional<EntryMark> reset_owed_;
   // The position of the next batch.
   LogPosition end_;
-  // The size in bytes of the log file (segment) that is being appended to. It is 0 if there is no
-  // such file, so that the next batch must begin a new one. This happens if the log has no file
-  // yet, or if a crash has left an unfinished write in the last file.
+  // The size in bytes of the segment file that is being appended to. It is 0 if the next batch must
+  // begin a new file, because there is none yet or the last one ends in a torn write.
   uint64_t capacity_ = 0;
   // The number of the newest batch that is durable.
   uint64_t durable_batch_ = 0;

@@ -191,9 +191,9 @@ class CliTest(unittest.TestCase):
         self.expect_usage(Ran("sweep", "--seeds", "1..2", *both), "heartbeat_ms")
 
     def test_options_that_fit_some_seeds_only(self):
-        # The simulator derives the election timeout from the seed. For some seeds, this timeout is
-        # too short for a heartbeat interval of 60 ms, so they cannot be simulated. `tallysim sweep`
-        # must not skip these seeds silently, but must list them as "undecided".
+        # Some seeds cannot be simulated, because their election timeout is too short for a
+        # heartbeat interval of 60 ms. `tallysim sweep` must list them as "undecided", and not skip
+        # them silently.
         for first in range(1, 40):
             ran = Ran("sweep", "--seeds", f"{first}..{first + 5}", "--json", "--set",
                       "raft.heartbeat_ms=60", *SMALL)
@@ -662,9 +662,8 @@ class CliTest(unittest.TestCase):
             self.assertEqual([part("auto", **task) for task in tasks], thirds, tasks)
         self.assertEqual([part("auto/3", **task) for task in slurm(1, 3)], thirds)
         self.assertEqual(part("auto/3", JOB_COMPLETION_INDEX="1"), thirds[1])
-        # "auto/3" splits the seeds into three shares, and picks one by the Slurm task id. If a user
-        # resubmits only task 3, the new job has just one task, whose id is still 3. This task must
-        # run the same seeds as before.
+        # If a user resubmits only task 3 of 3, the new Slurm job has just one task, whose id is
+        # still 3. With "auto/3", this task must run the same seeds as before.
         self.assertEqual(part("auto/3", **slurm(3, 3)[0]), thirds[2])
 
         def refused(shard, *named, **environment):

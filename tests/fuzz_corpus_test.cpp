@@ -1,8 +1,5 @@
 // Runs each fuzz target on its stored inputs. This test does not need libFuzzer, so it runs in
-// every build. If an input reveals an error, a CHECK fails or a sanitizer reports it.
-//
-// The stored inputs for damaged data directories are not run here. recovery_fuzz_test.cpp runs
-// them, and also tries random variations of them.
+// every build.
 #include <gtest/gtest.h>
 
 #include <cstddef>
@@ -42,12 +39,15 @@ int run_corpus(const std::string& what, int (*fuzz)(const uint8_t*, size_t)) {
     SCOPED_TRACE(file.path());
     std::ifstream in(file.path(), std::ios::binary);
     const std::string bytes{std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
+    // If the input reveals an error, a CHECK fails or a sanitizer reports it.
     EXPECT_EQ(fuzz(reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size()), 0);
     ++count;
   }
   return count;
 }
 
+// The stored inputs for damaged data directories are not in this list. recovery_fuzz_test.cpp runs
+// them, along with random variations.
 TEST(FuzzCorpus, Frames) { EXPECT_GE(run_corpus("frame", fuzz_frame), 5); }
 TEST(FuzzCorpus, ConfigurationFiles) { EXPECT_GE(run_corpus("config", fuzz_config), 2); }
 TEST(FuzzCorpus, RedisCommands) { EXPECT_GE(run_corpus("resp", fuzz_resp), 5); }

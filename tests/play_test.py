@@ -151,8 +151,8 @@ class Page(DebuggerTest):
         self.wait_for("faults.length === 1 && earlier !== null")
         self.assertRegex(self.browser.evaluate("faults[0].text"), r"crash n2 for \d+ ms")
         self.assertAlmostEqual(self.browser.evaluate("faults[0].begin"), 400000, delta=10000)
-        # Whenever the user adds a fault, the debugger simulates the run again. The new run must not
-        # differ from the previous one before the crash begins.
+        # The debugger has now simulated the run again, with the added crash. Until this crash
+        # begins, the new run must be the same as the previous one.
         self.assertGreaterEqual(self.browser.evaluate("earlier.at"),
                                 self.browser.evaluate("faults[0].begin"))
 
@@ -211,10 +211,10 @@ class Page(DebuggerTest):
         self.assertEqual(self.browser.text("#verdict"), "ok")
 
         # The page offers guided tours, in which each step explains one event of a run. Check that
-        # each step finds its event. One tour asks the user to disconnect the leader, so the test
-        # adds a network partition to that tour's run.
+        # each step finds its event.
         for story in range(self.browser.evaluate("STORIES.length")):
             scenario = self.browser.evaluate(f"STORIES[{story}].scenario")
+            # One tour asks the user to disconnect the leader, so add a partition to its run.
             if self.browser.evaluate(f"STORIES[{story}].steps.some((step) => step.task)"):
                 scenario["fault"] = [{"kind": "PARTITION", "trigger": {"at_ms": 600},
                                       "duration_ms": 700, "target": [{"node": 1}]}]

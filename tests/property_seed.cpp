@@ -10,11 +10,11 @@
 
 namespace {
 
-// Makes rapidcheck use the commit id as its random seed, by setting the environment variable
-// RC_PARAMS. If the user has already set it, it is left unchanged. This must happen before
-// rapidcheck starts, so it is done while initialising a global variable.
+// The seed must be set before rapidcheck starts, so this is done while initialising a global
+// variable.
 [[maybe_unused]] const bool is_seed_set = [] {
   const uint64_t seed = std::strtoull(tally::commit_id(), nullptr, 16);
+  // If the user has already set RC_PARAMS, leave it unchanged.
   return setenv("RC_PARAMS", ("seed=" + std::to_string(seed)).c_str(), /*overwrite=*/0) == 0;
 }();
 

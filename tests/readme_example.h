@@ -18,15 +18,12 @@ inline std::string hex_of(std::string_view bytes) {
   return hex;
 }
 
-// Returns the bytes of an example in core/README.md, as hexadecimal digits without spaces. The
-// example is the code block after the line "<!-- example: NAME -->". Returns "" if there is no such
-// example.
-//
-// The code block has three columns, separated by two spaces: an offset, the bytes and a remark.
-// Only the middle column is returned.
+// Returns the bytes of the example `name` in core/README.md, as hexadecimal digits without spaces.
+// Returns "" if there is no such example.
 inline std::string readme_example(std::string_view name) {
   std::ifstream file(TALLY_SOURCE_DIR "/core/README.md");
   const std::string page((std::istreambuf_iterator<char>(file)), {});
+  // The example is the code block after this marker.
   size_t at = page.find(fmt::format("<!-- example: {} -->", name));
   if (at == std::string::npos) return {};
   at = page.find("```\n", at) + 4;
@@ -35,6 +32,8 @@ inline std::string readme_example(std::string_view name) {
   while (at < end) {
     const std::string_view line = std::string_view(page).substr(at, page.find('\n', at) - at);
     at += line.size() + 1;
+    // Each line has three columns, separated by two spaces: an offset, the bytes and a remark. Take
+    // only the bytes.
     const size_t bytes_at = line.find("  ", line.find_first_not_of(' ')) + 2;
     for (const char c : line.substr(bytes_at, line.find("  ", bytes_at) - bytes_at)) {
       if (c != ' ') hex += c;

@@ -385,16 +385,15 @@ def self_test():
     for path, text in GOOD:
         for finding in findings_of(path, text):
             failures.append(f"{path}: {text!r}: wanted nothing, got {finding}")
-    # Some violations of the project's rules show only when a file is read together with its
-    # headers. This example breaks two rules. Raft code must not include protobuf, but raft.h does
-    # so indirectly. Code must not iterate over an unordered container, but raft.cpp iterates over
-    # one that is declared in raft.h.
+    # Some violations show only when a file is read together with its headers.
     with tempfile.TemporaryDirectory() as directory:
         core = pathlib.Path(directory) / "core"
         (core / "raft").mkdir(parents=True)
         (core / "wire").mkdir()
+        # Code must not iterate over an unordered container, but `m_` in raft.h is one.
         (core / "raft" / "raft.cpp").write_text(
             '#include "core/raft/raft.h"\nint f() { for (int x : m_) g(x); }')
+        # Raft code must not include protobuf, but raft.h does so through codec.h.
         (core / "raft" / "raft.h").write_text(
             '#pragma once\n#include "core/wire/codec.h"\nstd::unordered_set<int> m_;')
         (core / "wire" / "codec.h").write_text('#pragma once\n#include "core/wire/wire.pb.h"')

@@ -34,8 +34,7 @@ const CLI::Option* find_option(const CLI::App& app, const std::string& flag) {
 }
 
 // Returns the command line rearranged so that CLI11 does not mistake a negative number for a flag.
-// CLI11 never treats a word after "--" as a flag, so the number is moved there. For example,
-// `inc hits -5 --json` becomes `inc hits --json -- -5`.
+// For example, `inc hits -5 --json` becomes `inc hits --json -- -5`.
 std::vector<std::string> protect_negative_numbers(const CLI::App& app,
                                                   const std::vector<std::string>& words) {
   std::vector<std::string> front;
@@ -56,6 +55,7 @@ std::vector<std::string> protect_negative_numbers(const CLI::App& app,
     if (takes_value && i + 1 < words.size()) front.push_back(words[++i]);
   }
   if (back.empty()) return words;
+  // CLI11 never treats a word after "--" as a flag.
   front.emplace_back("--");
   front.insert(front.end(), back.begin(), back.end());
   return front;

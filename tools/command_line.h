@@ -10,15 +10,13 @@
 
 namespace tally::tools {
 
-// Parses the command line, and stores the values in the options of `app`.
+// Parses the command line into the options of `app`. Negative numbers such as -5 count as
+// arguments, not flags, so that `tallyctl inc hits -5` works.
 // REQUIRES: `app` has a name.
 //
-// Returns nullopt if the program should continue. Otherwise, the program should end with the
-// returned exit code:
+// Returns nullopt if the program should continue, and otherwise its exit code:
 // - 0 after --help or --version.
-// - `exit_usage` if the command line is wrong. An error message has then been printed to stderr.
-//
-// Negative numbers such as -5 are arguments, not flags, so that `tallyctl inc hits -5` works.
+// - `exit_usage` after printing an error about the command line to stderr.
 std::optional<int> parse_command_line(CLI::App& app, int argc, char** argv, int exit_usage);
 
 // Returns the name of the program: argv[0] without its directory.

@@ -7,12 +7,11 @@
 
 namespace tally::tools {
 
-// Prints the files in `paths` as text. For a directory, prints its log files from oldest to newest,
-// and then its snapshots. Returns an error message if a path cannot be read, and otherwise an empty
-// string.
+// Prints the files in `paths` as text. A directory stands for its log files and snapshots. Returns
+// an error message if a path cannot be read, and otherwise an empty string.
 //
-// Sets `wrong` to the number of problems found, such as damaged records or a gap in the numbering
-// of the log files. The output marks each problem with "!!" (see storage/dump.h).
+// Sets `wrong` to the number of problems that the output marks with "!!", such as damaged records
+// or missing log files (see storage/dump.h).
 std::string dump_paths(const std::vector<std::string>& paths, size_t& wrong);
 
 }  // namespace tally::tools

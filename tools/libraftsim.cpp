@@ -80,9 +80,9 @@ class Libraft final : public sim::System {
     params.mutable_network()->set_fifo(true);
     params.mutable_network()->set_duplicate_ppm(0);
     params.mutable_network()->set_replay_ppm(0);
-    // Let the clients keep sending requests until the run ends, so that all logs become equal. A
-    // follower may keep outdated entries until the new leader appends an entry of its own. A
-    // libraft leader does not do that when it is elected, so it needs a client's request.
+    // A follower may keep outdated entries until the new leader appends an entry. A new libraft
+    // leader appends nothing by itself. So the clients must keep sending requests until the run
+    // ends, or the logs might never become equal.
     params.mutable_workload()->set_silent_end(false);
   }
 

@@ -103,9 +103,8 @@ size_t own_descriptors(const ServerOptions& options) {
   return kOwnDescriptors + kGroupDescriptors * (groups_of(options).size() - 1);
 }
 
-// If stdin, stdout or stderr is closed, opens /dev/null in its place. Otherwise, the next opened
-// file, for example a log file of Raft, would get the file descriptor of stderr. All messages to
-// stderr would then be written into this file and damage it.
+// Opens /dev/null in place of stdin, stdout or stderr if they are closed. Without this, a Raft log
+// file could get the file descriptor of stderr, and error messages would damage the log.
 void occupy_standard_descriptors() {
   for (int fd = open("/dev/null", O_RDWR); fd >= 0; fd = open("/dev/null", O_RDWR)) {
     if (fd <= STDERR_FILENO) continue;
@@ -124,9 +123,8 @@ size_t raise_descriptor_limit() {
   return limit.rlim_cur;
 }
 
-// Creates the server's options from the command-line flags and the configuration file. Also limits
-// the client connections of each port, so that all ports together cannot use up the file
-// descriptors. Returns an empty string on success, and otherwise an error message.
+// Creates the server's options from the command-line flags and the configuration file. Returns an
+// empty string on success, and otherwise an error message.
 std::string make_options(const Flags& flags, size_t descriptor_limit, ServerOptions& options) {
   options.commit = commit_id();
   // Only tests set this variable. It makes the node behave like an older or newer release.
@@ -135,6 +133,8 @@ std::string make_options(const Flags& flags, size_t descriptor_limit, ServerOpti
   }
   const std::string error = take(flags, options);
   if (!error.empty()) return error;
+  // Limit the client connections of each port, so that all ports together cannot use up the file
+  // descriptors.
   const size_t descriptors =
       descriptor_limit - std::min(descriptor_limit, own_descriptors(options));
   size_t port_count = 1;

@@ -1,6 +1,6 @@
-// simulate() is a complete simulator program. It simulates clusters with a given seed or scenario,
-// searches for bugs with many seeds, and repeats, shrinks, explains and draws the runs that fail.
-// With a few lines, you can make such a program for a state machine of your own:
+// simulate() is a complete simulator program: it searches for bugs in simulated clusters, and helps
+// you to understand the runs that fail. With a few lines, you can make such a program for a state
+// machine of your own:
 //
 //     int main(int argc, char** argv) {
 //       return tally::simulate(argc, argv, Locks(),

@@ -1,6 +1,5 @@
-// The C interface of Tally. With it, you can write a state machine in any language that can call C
-// functions. You can then run the state machine in a real server, or test it in the simulator.
-// docs/locks/locks.py is an example in Python.
+// The C interface of Tally. It lets you write a state machine in any language that can call C, and
+// run it in a real server or in the simulator. docs/locks/locks.py is an example in Python.
 //
 // Link the shared library libtally.so. In C++, use tools/serve.h and tools/simulate.h instead.
 #pragma once
@@ -30,9 +29,10 @@ typedef struct tally_machine {
   // The result must depend only on the command. `apply` gets only commands that have passed this
   // check.
   void (*check)(const char* command, size_t size, tally_bytes* error);
-  // Executes a command, and appends the client's answer to `reply`. Returns 1 on success. Returns 0
-  // if the command was refused and has changed nothing. `log_time_ns` is the leader's timestamp for
-  // the command, in nanoseconds. The timestamps of successive commands never decrease.
+  // Executes a command, and appends the answer to `reply`. Returns 1 on success, or 0 if the
+  // command was refused and has changed nothing.
+  //
+  // `log_time_ns` is the leader's timestamp for the command, in nanoseconds. It never decreases.
   int (*apply)(void* state, uint64_t log_time_ns, const char* command, size_t size,
                tally_bytes* reply);
   // Answers a query, and returns 1. If the query is not valid, appends an error message to `reply`

@@ -145,11 +145,9 @@ void warn_of_age(const Client::Done& done, NodeId node) {
   }
 }
 
-// Prints the outcome of an operation, and returns the exit code. The counter's value goes to
-// stdout, and errors go to stderr. With --json, stdout always gets a JSON object instead.
-//
-// `inc` contains the flags of an increment, and is null for `get`. `refused` is true if most nodes
-// have refused this client and none has accepted it. This is reported as a usage error.
+// Prints the outcome of an operation, and returns the exit code.
+// - `inc`: the flags of an increment, or null for `get`.
+// - `refused`: true if most nodes have refused this client and none has accepted it.
 int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
          const IncFlags* inc, bool refused) {
   const Reason reason = client.reason_of(done);
@@ -157,6 +155,7 @@ int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done&
   const CounterAnswer answer = first_answer(done.reply);
   std::string_view reason_text = refused ? "refused" : to_string(reason);
   if (reason == Reason::kRefused) reason_text = to_string(answer.error);
+  // With --json, stdout always gets a JSON object, even after an error.
   if (flags.json) {
     const bool ok = done.outcome == Outcome::kOk;
     const bool answered = client.last_node() != kNoNode;
@@ -209,9 +208,8 @@ int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done&
   } else if (answer.error == CounterAnswer::Error::kOverflow) {
     why = "the new value would not fit into 64 bits";
   }
-  // The increment was refused, and the user has chosen its idempotency key. Every retry with this
-  // key gets the same refusal, even if the counter has changed so that the increment would succeed.
-  // So tell the user to try a new key.
+  // A retry with the same idempotency key gets the same refusal, even if the counter has changed.
+  // So if the user has chosen the key, suggest a new one.
   if (reason == Reason::kRefused && inc != nullptr && !inc->key.starts_with(kOwnKeyPrefix)) {
     why +=
         ". This is the answer to the first increment with this key. It stays the same, even if the "
@@ -227,10 +225,11 @@ int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done&
 int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
                  std::string_view key, bool no_access) {
   const bool applied = done.outcome == Outcome::kOk;
+  // True if the cluster does not know the key.
   const bool absent = done.reason == Reason::kNeverApplied;
-  // `absent` means that the cluster does not know the key. This alone does not prove "never
-  // applied", because the cluster forgets old keys. So claim "never applied" only for a key that
-  // tallyctl has generated: the caller has checked the timestamp in such a key, so it is recent.
+  // The cluster forgets old keys, so an unknown key proves "never applied" only if the key is
+  // recent. Keys that tallyctl has generated are recent here, because is_expired_own_key() has
+  // already filtered out the old ones.
   const bool never = absent && key.starts_with(kOwnKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;
@@ -412,9 +411,8 @@ int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags&
   };
   return operate(flags, cluster, Client::Execute{.command = command, .identity = keyed},
                  [&](const CtlClient& client, const Client::Done& done, bool refused) {
-                   // The cluster stores only a limited number of idempotency keys. If it is full,
-                   // send the increment again without a key. Do this only if tallyctl has generated
-                   // the key, because a key that the user has chosen must not be dropped.
+                   // If the cluster has no room for another idempotency key, send the increment
+                   // again without one. But never drop a key that the user has chosen.
                    if (done.reason == Reason::kKeysFull && done.outcome == Outcome::kNotApplied &&
                        inc.key.starts_with(kOwnKeyPrefix)) {
                      return operate(flags, cluster, Client::Execute{command}, tell_value);

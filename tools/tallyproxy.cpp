@@ -128,11 +128,10 @@ class Pipe {
   void settle(Time now) {
     for (const size_t end : {size_t{0}, size_t{1}}) {
       write_due(end, now);
-      // Choose the events to wait for on the socket `end`:
-      // - EPOLLIN (readable), unless its input has ended, or too much of its data is already queued
-      //   for the other socket.
-      // - EPOLLOUT (writable), if the last write to it could not send everything.
+      // Wait for more input from this socket, unless its input has ended or too much is already
+      // queued for the other socket.
       const bool room = streams_[end].queued_bytes < kQueueBytesMax && !streams_[end].ended;
+      // Wait for this socket to become writable if the last write could not send everything.
       const bool stuck = blocked_[1 - end];
       const uint32_t events = (room ? EPOLLIN : 0U) | (stuck ? EPOLLOUT : 0U);
       if (events != ends_[end].events) {
@@ -260,11 +259,11 @@ class Proxy {
         if (may_refuse && link.listener != nullptr && refuses(link.target)) link.listener.reset();
       }
       for (auto& [name, link] : links_) {
+        // Check only the ports that the proxy has closed because their target node was down.
         if (link.listener != nullptr) continue;
-        // The proxy has closed this port because the target node was down. Check every
-        // kProbeInterval whether to reopen the port. Reopen it if the target is back, or if the
-        // mode is now kCut or kHole, because these modes forward no data to the target. If listen()
-        // fails because another program is using the port, the next check tries again.
+        // Reopen the port if the target is back, or if the current mode forwards no data to the
+        // target anyway. If another program is using the port, listen() fails, and the next check
+        // tries again.
         if (now >= probe_at_ && (link.mode != Mode::kPass || !refuses(link.target))) listen(link);
         deadline = std::min(deadline, now + kProbeInterval);
       }

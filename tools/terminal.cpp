@@ -29,9 +29,9 @@ std::string wrap(std::string_view line, size_t width, size_t indent) {
   while (line.size() > width - (result.empty() ? 0 : indent)) {
     const size_t room = width - (result.empty() ? 0 : indent);
     size_t end = line.rfind(' ', room);
-    // Break the line at a space if possible, and otherwise inside a word. The first `indent`
-    // characters of the text are a label, such as a timestamp. Do not break at a space there,
-    // because the label would stand alone on its line.
+    // Break inside a word if there is no suitable space. A space within the first `indent`
+    // characters is not suitable, because it would leave a label, such as a timestamp, alone on its
+    // line.
     if (end == std::string_view::npos || end <= (result.empty() ? indent : 0)) end = room;
     result += line.substr(0, end);
     result += "\n" + std::string(indent, ' ');

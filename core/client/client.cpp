@@ -142,12 +142,11 @@ bool Client::is_last_attempt(const Request& request, const ClientResponse& respo
   // - The cluster has no room to store the request's idempotency key. This can last for days, so
   //   retrying would not help.
   if (!request.maybe_applied) return !config_.retry || keys_full;
-  // An earlier attempt may have been applied. Keep retrying to find out, unless `response` proves
-  // that none was.
+  // An earlier attempt may have been applied, so give up only if kKeysFull proves otherwise. An
+  // applied attempt would have stored the key, and the key would then need no more room.
   //
-  // kKeysFull is such a proof: an applied attempt would have stored the idempotency key, and a
-  // stored key is never refused for lack of room. But a follower may be out of date, so trust the
-  // refusal only if the request went through the log (`response.index` is not 0).
+  // A follower may be out of date, so trust only a refusal that went through the log and has an
+  // index.
   return keys_full && response.index != LogIndex(0);
 }
 
@@ -214,9 +213,8 @@ void Client::on_broken(Time now, NodeId node) { on_lost(now, node, /*maybe_arriv
 
 void Client::on_unreached(Time now, NodeId node) { on_lost(now, node, /*maybe_arrived=*/false); }
 
-// Called when the connection to `node` has broken or could not be opened. Schedules a retry of the
-// requests that wait for an answer from this node. `maybe_arrived` is true if the node may have
-// received and applied them before the connection broke.
+// Schedules a retry of the requests that wait for `node`, after the connection has broken or could
+// not be opened. `maybe_arrived` is true if the node may have received them.
 void Client::on_lost(Time now, NodeId node, bool maybe_arrived) {
   for (const auto& request : requests_) {
     if (!request->in_flight || request->target != node) continue;
@@ -377,6 +375,8 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
   if (request.sequence == first_outstanding_) first_outstanding_ = 0;
   const bool answered = outcome == Outcome::kOk || outcome == Outcome::kRejected;
   if (answered && (!request.operation || request.sequence != 0)) {
+    // Use the time of the first attempt. The nodes received the request later, so the session never
+    // looks less idle to this client than it does to them.
     session_used_at_ = std::max(session_used_at_, *request.first_sent_at);
   }
   if (!request.operation) {
@@ -418,9 +418,8 @@ bool Client::is_write(const Request& request) {
   return request.operation && !std::holds_alternative<Query>(*request.operation);
 }
 
-// Returns true if the request is a command for which the caller has supplied neither a session nor
-// an idempotency key. To keep such a command from being executed twice, the Client opens a session
-// itself and sends the command in that session.
+// Returns true for a command that has neither a session nor an idempotency key from the caller. The
+// Client sends it in its own session, so that it is not executed twice.
 bool Client::needs_session(const Request& request) {
   const auto* execute = request.operation ? std::get_if<Execute>(&*request.operation) : nullptr;
   return execute != nullptr && std::holds_alternative<std::monostate>(execute->identity);

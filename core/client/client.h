@@ -56,17 +56,16 @@ struct ClientConfig {
   // How long the client waits, on average, before it repeats a request that was refused. The wait
   // doubles with each attempt, up to 16 times this value.
   Duration backoff = std::chrono::milliseconds(50);
-  // The client closes its session when it has not used it for this long, and opens a new one when
-  // necessary. Keep this well below the servers' NodeLimits::session_timeout. Otherwise, the
-  // session could expire while a command is under way, and the client might never learn the
-  // outcome.
+  // The client closes its session after this much idle time. Keep this well below the servers'
+  // NodeLimits::session_timeout, or the session could expire during a command and leave its outcome
+  // unknown.
   Duration session_idle_max = std::chrono::minutes(5);
   // Says what the client does when an answer shows that an operation was not applied. True: it
   // sends the request again. False: the operation ends at once with kNotApplied.
   bool retry = true;
-  // Whether the client repeats a command that may already have been executed. If false, such an
-  // operation ends with the outcome kUnknown. The simulator sets this to false for systems other
-  // than Tally, which would execute the repeated command a second time.
+  // If false, a command that may already have been executed is not repeated, and ends with
+  // kUnknown. The simulator needs this for systems other than Tally, which would execute the
+  // command twice.
   bool repeats_unknown = true;
   // True: a follower that receives a request asks the leader on the client's behalf (see
   // ClientRequest::forward). False: the follower only says which node leads, and the client sends
@@ -89,10 +88,8 @@ class Client {
  public:
   // Executes a command exactly once.
   struct Execute {
-    // The encoded command. It is short-lived, so create it with Bytes::passing().
-    //
-    // To ask for the result of an earlier command, leave this field empty, and set `identity`
-    // (below) to the same value as in that command. Nothing is executed then.
+    // The encoded command. Create it with Bytes::passing(), which saves memory for short-lived
+    // data.
     Bytes command;
     // A request in a session that the caller has opened with OpenSession. The caller numbers the
     // requests itself.
@@ -110,17 +107,19 @@ class Client {
       // a Redis client, puts that client's IP address here (see ExecuteOnceRequest::origin).
       Origin origin = {};
     };
-    // Identifies the command, so that the nodes execute it only once even if it is sent several
-    // times. If you leave it empty, the Client object identifies the command automatically, by its
-    // session and a sequence number.
+    // Identifies the command, so that the nodes execute it only once. If this is empty, the Client
+    // uses its own session and a sequence number.
+    //
+    // To ask for the result of an earlier command without executing anything, pass that command's
+    // identity and leave `command` empty.
     std::variant<std::monostate, Numbered, Keyed> identity = {};
   };
   // Reads from the state machine, and changes nothing.
   using Query = QueryRequest;
   // Opens a session in which the caller numbers the commands itself (see Execute::Numbered). The
-  // answer contains a log index (Done::index). This index and `secret` together form the session's
-  // id. Take `secret` from the system's random source, so that nobody else can guess the id.
+  // session's id consists of `secret` and the log index in the answer (Done::index).
   struct OpenSession {
+    // Take this from the system's random source, so that nobody else can guess the session's id.
     Bits128 secret;
   };
   using Operation = std::variant<Execute, Query, OpenSession>;
@@ -191,16 +190,14 @@ class Client {
   // Returns when wake() must be called next, or kNever. This is slow if there are many open
   // requests, because the function looks at each of them.
   Time deadline() const;
-  // Returns the time for the next call of wake(), like deadline() above. This function is faster,
-  // which matters in programs with many clients. In exchange, the time may be earlier than
-  // necessary, but it is never too late. Calling wake() too early does no harm.
+  // A faster version of deadline(), for programs with many clients. The result is never too late.
+  // It may be too early, but an early wake() does no harm.
   Time due() const { return due_; }
-  // Returns true if another command can be started now. There are two conditions:
-  // - Fewer than operations_max operations are under way.
-  // - The new command is not too far ahead of the oldest unanswered one. For example, while command
-  //   1 is unanswered, command 64 (kSessionWindow) can start, but command 65 must wait.
+  // Returns true if another command can be started now.
   bool has_room() const {
     return open_count_ < config_.operations_max &&
+           // A new command must not be too far ahead of the oldest unanswered one. While command 1
+           // is unanswered, command 64 (kSessionWindow) can start, but command 65 must wait.
            (!has_session() || next_sequence_ - first_outstanding() < kSessionWindow);
   }
   // The number of operations that have begun and not ended.
@@ -277,8 +274,7 @@ class Client {
   // `session_.number` is 0 while no such session is open.
   SessionId session_;
   // When the session was last used. The client closes an idle session before the nodes let it
-  // expire (see session_idle_max). This is the time at which an answered request was first sent.
-  // The nodes received it later, so the session never looks less idle here than it does to them.
+  // expire (see session_idle_max).
   Time session_used_at_;
   // The next unused sequence number of the session.
   uint64_t next_sequence_ = 1;

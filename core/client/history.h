@@ -1,8 +1,6 @@
-// A history records what clients requested, which answers they got, and when. It has one record for
-// each operation, no matter how often the client sent the request. The simulator and the load tools
-// write histories. The linearizability checker then decides whether the answers were correct. As
-// text, a history has one JSON object per line, with the fields that write_history_line()
-// describes.
+// A history records what clients requested, which answers they got, and when. The simulator and the
+// load tools write histories, and the linearizability checker decides whether the answers were
+// correct.
 #pragma once
 
 #include <cstdint>
@@ -20,9 +18,8 @@ struct Operation {
     // The client does not know what happened. The operation may take effect at any time after
     // `invoke_ns`, or never.
     kUnknown,
-    // The operation was refused because the new value would have been out of bounds, or would not
-    // have fitted into 64 bits. The counter has not changed. Unlike kFailed, this answer depends on
-    // the counter's value, so it reveals something about that value.
+    // The counter is unchanged, because the new value would have been out of bounds or overflowed
+    // 64 bits. Unlike kFailed, this answer reveals something about the counter's value.
     kRejected,
     // The operation was not applied and never will be, however often the client has sent it. The
     // answer gives no information about the counter.
@@ -48,14 +45,14 @@ struct Operation {
   std::optional<int64_t> upper;
   // When the first request of this operation was sent, in nanoseconds of a monotonic clock.
   int64_t invoke_ns = 0;
-  // When the answer arrived, in nanoseconds of the same clock as `invoke_ns`. Empty if no answer
-  // came. An unanswered operation counts as running for ever. Operations of one `client` must not
-  // overlap, so this client must have no later operation in the history.
+  // When the answer arrived, on the same clock as `invoke_ns`. Empty if no answer came. Such an
+  // operation counts as running for ever, so it must be the last one of its `client`.
   std::optional<int64_t> return_ns;
   // The counter's value in the answer. Used only if `status` is kOk.
   int64_t value = 0;
 };
 
+// One record for each operation, no matter how often the client sent the request.
 using History = std::vector<Operation>;
 
 // Appends the operation to `out` as one line of JSON, with the newline. For example (here on two

@@ -57,10 +57,10 @@ std::string Counters::command_error(std::string_view command) const {
 }
 
 uint64_t Counters::added_record_count(std::string_view command, uint64_t enough) const {
-  // Each operation takes at least four bytes and creates at most one counter. So a quarter of the
-  // command's size is an upper bound on the number of new counters. There is room for `enough` new
-  // counters. If the upper bound fits, return it, which is faster than counting exactly.
+  // Each operation takes at least this many bytes, and creates at most one counter. So the
+  // command's size gives an upper bound on the number of new counters.
   constexpr size_t kOperationBytesMin = 4;
+  // There is room for `enough` new counters. If the upper bound fits, skip the slower exact count.
   if (command.size() / kOperationBytesMin <= enough) return command.size() / kOperationBytesMin;
   uint64_t count = 0;
   Increment increment;
@@ -81,6 +81,7 @@ bool Counters::apply(LogTime /*time*/, std::string_view command, std::string& re
     if (answer.error != CounterAnswer::Error::kNone) ++failed_count;
     append_answer(answer, reply);
   }
+  // With several increments, some may have succeeded, so the command as a whole never fails.
   return count != 1 || failed_count == 0;
 }
 

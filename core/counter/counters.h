@@ -1,7 +1,6 @@
 // Counters is the state machine that Tally replicates: a set of named 64-bit counters.
 //
-// A counter with the value 0 is not stored, and a counter that is not stored has the value 0. So an
-// increment that brings a counter back to 0 removes it, and an increment by 0 creates nothing.
+// A missing counter has the value 0, so counters with the value 0 are never stored.
 #pragma once
 
 #include <cstddef>
@@ -35,11 +34,11 @@ class Counters final : public StateMachine {
   std::string command_error(std::string_view command) const override;
   uint64_t record_count() const override { return counters_.size(); }
   uint64_t added_record_count(std::string_view command, uint64_t enough) const override;
-  // Executes the increments in a command, one after the other. An increment that fails changes
-  // nothing, and does not stop the others.
+  // Executes the command's increments in order. A failed increment changes nothing, and does not
+  // stop the others.
   //
-  // Returns false only if the command has a single increment, and that increment fails. With
-  // several increments, some may have succeeded, so the caller must look at each answer in `reply`.
+  // Returns false only if there is just one increment and it fails, so check each answer in
+  // `reply`.
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
   bool read(std::string_view query, std::string& reply) const override;
   // Returns a hash of all counters. This is fast, because every change of a counter updates the

@@ -1,11 +1,5 @@
 // Encodes and decodes the commands, queries and replies of the counters. core/README.md describes
 // their bytes.
-//
-// A command is one or more operations, which are applied in order. Its reply has one answer for
-// each operation.
-//
-// There are two kinds of queries. One asks for the values of counters by name, and gets one answer
-// for each name (get_query()). The other asks which counters exist (list_query()).
 #pragma once
 
 #include <cstddef>
@@ -33,36 +27,30 @@ struct Increment {
   // The increment is refused if the new value would be below `lower` or above `upper`.
   std::optional<int64_t> lower = {};
   std::optional<int64_t> upper = {};
-  // True: the answer also contains a hash of the counter's name (CounterAnswer::name_hash). A
-  // client can later ask for this answer again by the request's number. If the client mixes up its
-  // numbers, the hash reveals that the answer is about another counter.
+  // True: the answer includes CounterAnswer::name_hash. If a client later asks for the answer again
+  // under the wrong request number, the hash reveals that it is about another counter.
   bool wants_name_hash = false;
 };
 
 // Returns the command for a single increment. Do not keep the result for long: it shares a memory
 // block with other short-lived data, and keeps this whole block in memory.
 Bytes increment_command(const Increment& increment);
-// Appends an operation to `command`. A command consists of one or more operations, one after the
-// other.
+// Appends an operation to `command`. A command consists of one or more operations, which are
+// applied in order. Its reply has one answer for each operation.
 void append_operation(const Increment& increment, std::string& command);
-// Returns the query for the value of a single counter.
+// Returns the query for the value of a single counter. Concatenate such queries to ask for several
+// counters at once. The reply has one answer for each name.
 std::string get_query(std::string_view name);
-// Returns a query that lists the counters whose names begin with `prefix`, sorted by name. One
-// reply contains at most kListCountMax counters.
-//
-// To list them all, first pass an empty `after`. Then repeat the query with the last name of each
-// reply as `after`, until a reply is empty.
+// Returns a query for the next few counters whose names begin with `prefix`, sorted by name. Start
+// with an empty `after`. Then pass the last name of each reply, until a reply is empty.
 std::string list_query(std::string_view prefix, std::string_view after);
 // The largest number of counters in the reply to one list_query(). It is small, so that a node
 // never needs long for a single query.
 inline constexpr size_t kListCountMax = 256;
 
-// Returns the idempotency key for a command on the counter `name`. The client chooses `text`, for
-// example an order number. If several commands have the same key, the nodes execute only the first
-// (see ExecuteOnceRequest).
-//
-// The key is a hash of both arguments, so the same `text` gives different keys for different
-// counters.
+// Returns an idempotency key (see ExecuteOnceRequest) by hashing the counter's `name` with a `text`
+// of the client's choice, such as an order number. Different counters get different keys for the
+// same text.
 Bits128 counter_key(std::string_view name, std::string_view text);
 // Returns a short hash of a counter's name (see CounterAnswer::name_hash).
 uint32_t counter_name_hash(std::string_view name);
@@ -122,9 +110,10 @@ void append_counter(const ListedCounter& counter, std::string& reply);
 // `query` is of a different kind.
 bool read_list_query(std::string_view query, std::string_view& prefix, std::string_view& after);
 
-// Decodes the first operation in `command` into `increment`, and removes it from `command`.
-// increment.name points into the bytes of `command`, and is not a copy. Returns false if the bytes
-// are not an operation. Does not check whether the counter's name is valid.
+// Removes the first operation from `command`, and decodes it into `increment`. Returns false if the
+// bytes are not an operation.
+//
+// increment.name points into the bytes of `command`, and may be an invalid name.
 bool take_operation(std::string_view& command, Increment& increment);
 
 }  // namespace tally

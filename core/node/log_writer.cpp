@@ -37,10 +37,8 @@ void LogWriter::persist(Output& output, Time now) {
   }
   if (!output.persist.empty()) owed_.merge(output.persist);
   owed_number_ = output.persist_number;
-  // Start a write only if no other is in progress, and only if there is something to write. As an
-  // exception, an idle node makes one last write without data. Each write begins only after the
-  // previous one is durable. So if recovery finds the empty write on disk, it knows that all
-  // earlier writes were complete.
+  // Start a write only if no other is under way, and there is data to write or a seal is due. A
+  // seal is an empty write (see seal_due_at()).
   if (is_writing() || (owed_.empty() && now < seal_due_at())) return;
   const Log& log = node_.raft->log();
   write_.hard_state.reset();
@@ -61,14 +59,11 @@ void LogWriter::persist(Output& output, Time now) {
   node_.storage.write(write_);
 }
 
-// Returns the time at which this node must append an empty write to its log. Returns kNever if no
-// empty write is needed.
+// Why seals are needed: suppose that a node restarts and finds its last entries corrupt. Either a
+// crash interrupted their write, which is harmless, or the disk damaged durable data.
 //
-// An empty write is needed when the log has been idle for a while. It proves that the last write
-// with data was durable. Recovery needs this proof if it finds damage in the last write with data.
-// Without the proof, recovery could not tell whether durable data was damaged, or whether a crash
-// had only interrupted the write. A busy node needs no empty writes, because each write proves that
-// the previous one was durable.
+// A write begins only after the previous one is durable, so any later write proves that the disk is
+// at fault. A busy log soon gets such a write. An idle log needs a seal.
 Time LogWriter::seal_due_at() const {
   if (!seal_owed_ || is_writing() || node_.storage.is_full()) return kNever;
   return idle_since_ + node_.config.raft.election_timeout_min;

@@ -1,10 +1,5 @@
-// LogWriter stores on disk what Raft must not forget: log entries, the term and the vote. Messages
-// that reveal a new term or vote to other nodes wait here until this term or vote is on disk.
-//
-// Only one write is under way at a time. Everything that Raft wants to persist in the meantime
-// shares the next write (group commit).
-//
-// If a write or its sync fails, nobody knows what is on the disk. The node then stops for good.
+// LogWriter stores on disk what Raft must not forget: log entries, the term and the vote. It holds
+// back messages that reveal a new term or vote until that is on disk.
 #pragma once
 
 #include <cstdint>
@@ -21,6 +16,7 @@ class LogWriter {
   explicit LogWriter(NodeParts& node) : node_(node) {}
 
   // The storage calls this when a write is durable or the disk has failed (see StorageClient).
+  // After a failure, nobody knows what is on the disk, so the node stops for good.
   void on_storage_done(bool durable, const std::string& error);
   // Returns true if the storage has failed. From then on, the node must not write, send or answer
   // anything.
@@ -31,21 +27,18 @@ class LogWriter {
   // Checks whether a write has become durable since the last call. If so, tells Raft, sends the
   // messages that had to wait for this write, and returns true. Call this before each Raft::step().
   bool report_synced(Time now);
-  // Takes over the data that Raft wants written to disk, and the messages that must wait until this
-  // data is durable. Begins a write if there is something to write and no other write is under way.
+  // Writes the data that Raft wants on disk, and holds back the messages that must wait for it.
   // Call this with the output of each Raft::step().
+  //
+  // If a write is already under way, all data that arrives meanwhile shares the next write (group
+  // commit).
   void persist(Output& output, Time now);
 
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_number() const { return durable_number_; }
-  // When the log becomes idle, the node "seals" it: it adds an empty write as proof that the
-  // previous write was completed. Returns when persist() must be called to do this, or kNever if no
-  // seal is needed.
-  //
-  // The seal matters if the node restarts and finds its last entries corrupt. Without a seal, this
-  // looks like a harmless write that a crash has interrupted. But a write begins only after the
-  // previous one is complete. So with a seal, the node knows that the disk has damaged the entries.
+  // The node "seals" an idle log with an empty write, which proves after a restart that the
+  // previous write was completed. Returns when persist() must be called to do this, or kNever.
   Time seal_due_at() const;
 
  private:
@@ -82,9 +75,8 @@ class LogWriter {
   // Raft numbers its write requests. All requests up to and including this number are on disk.
   uint64_t durable_number_ = 0;
   std::deque<SendAfter> send_after_;
-  // True if the newest write contained data. If the log then stays idle, the node adds an empty
-  // write (see seal_due_at()). A write begins only after the previous one is complete. So after a
-  // restart, the empty write proves that no crash has cut short the data before it.
+  // True if the newest write contained data. If the log then stays idle, it needs a seal (see
+  // seal_due_at()).
   bool seal_owed_ = false;
   // The time at which the last write became durable. The log has been idle since then.
   Time idle_since_;

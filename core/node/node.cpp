@@ -177,14 +177,15 @@ void Node::take_inbox() {
   requests_.propose_commands();
 }
 
-// Returns true unless the message contains a log entry that this node cannot apply. Such an entry
-// comes from a newer release or from an attacker. A node must not skip a committed entry, so
-// committing this one would force every node to stop.
+// Returns false if the message contains a log entry that this node cannot apply, such as one from a
+// newer release or an attacker.
 bool Node::can_apply_entries(const Envelope& envelope) {
   const auto* append = std::get_if<AppendRequest>(&envelope.message);
   if (append == nullptr) return true;
   for (const Entry& entry : append->entries) {
     if (parts_.state.entry_error(entry).empty()) continue;
+    // A node must not skip a committed entry, so committing this one would force every node to
+    // stop.
     parts_.note(NoteKind::impossible_entry, node_of(envelope.from), entry.index.value());
     return false;
   }

@@ -56,12 +56,9 @@ class Node final : public StorageClient {
   Node(const NodeConfig& config, Clock& clock, Network& network, Storage& storage,
        std::unique_ptr<StateMachine> machine);
 
-  // Reads the stored state and starts the node. Blocks until everything is read. A node with a
-  // damaged log starts too, but does not vote until the other nodes have repaired the log.
-  //
-  // The start fails if the data directory is unusable, for example because it belongs to another
-  // node. running() then returns false, and message() says what is wrong and what to do.
-  //
+  // Reads the stored state and starts the node. Blocks until everything is read.
+  // - If the log is damaged, the node starts, but does not vote until the others have repaired it.
+  // - If the data directory is unusable, running() stays false, and message() says what to do.
   // REQUIRES: this function is called only once, before all other functions.
   Recovered::Outcome start();
 
@@ -80,11 +77,11 @@ class Node final : public StorageClient {
   // being written or sent. Nothing happens if no entry was applied since the last snapshot.
   void request_snapshot() { snapshots_.request(); }
 
-  // Asks this leader to hand leadership over to `to`, or to a follower of its own choice if `to` is
-  // kNoNode (see Transfer in core/raft/raft.h). Does nothing if this node does not lead.
+  // Asks this node, if it leads, to hand leadership over to `to`. With kNoNode, it chooses a
+  // follower itself (see Transfer in core/raft/raft.h).
   //
-  // The transfer begins in the next wake(), and Raft::transfer_to() then shows whether it is under
-  // way. If it has not succeeded after one election timeout, the node cancels it.
+  // The transfer begins in the next wake(), and is cancelled if it takes more than one election
+  // timeout. Raft::transfer_to() shows whether it is under way.
   void request_transfer(NodeId to) { transfer_requested_ = to; }
 
   // Changes the priority of this node. A leader hands leadership over to a node with a higher

@@ -1,8 +1,5 @@
-// NodeParts: everything that several classes of a node use together, such as the options, the Raft
-// object and the storage.
-//
-// The work of a node is divided among the classes Requests, LogWriter and Snapshots. The class Node
-// (core/node/node.h) owns one NodeParts object, and gives each of them a reference to it.
+// NodeParts holds what the classes Requests, LogWriter and Snapshots share. Node (core/node/node.h)
+// owns one NodeParts object, and gives each of them a reference to it.
 #pragma once
 
 #include <cstdint>

@@ -13,10 +13,8 @@ namespace {
 // bytes together, the entry is full, and the next command begins a new one.
 constexpr size_t kEntryBytes = 16 << 10;
 
-// A node that cannot reach the leader may answer a read with stale data, if the client allows it.
-// It then tells the client how old the data may be: the time since the leader last confirmed that
-// it was up to date. To keep this time short, a node asks for a confirmation after this many
-// election timeouts without a read (see ask_for_read_index()).
+// After this many election timeouts without a read, a node checks on its own that it is up to date
+// (see ask_for_read_index()). Frequent checks keep the age that it reports for stale reads low.
 constexpr int kUpToDateTimeouts = 10;
 
 // After this many election timeouts without a leader, a node refuses requests with the reason
@@ -63,16 +61,14 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       return;
     }
   }
-  // If the table of idempotency keys is full, a follower refuses the request instead of forwarding
-  // it. The leader never sees the request, so the client can be sure that it was not applied. A
-  // refusal by the leader would not prove this: the network can duplicate a forwarded request, and
-  // the leader might refuse one copy but apply the other.
+  // If the table of idempotency keys is full, a follower refuses the request itself, so the client
+  // knows that it was not applied. A forwarded request could arrive twice, and the leader might
+  // refuse one copy but apply the other.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
-    // The table of idempotency keys is full. Old keys expire only when a log entry is applied, so
-    // in an idle cluster the table would stay full for ever. To let them expire, make the leader
-    // append a harmless entry: ask it to close a session that does not exist.
+    // Old keys expire only when a log entry is applied, so an idle cluster's table would stay full.
+    // Make the leader append a harmless entry, by closing a session that does not exist.
     if (node_.raft->leader() != kNoNode) {
       node_.send(endpoint_of(node_.raft->leader()),
                  ClientRequest{.forwarded = true, .operation = CloseSessionRequest{}});
@@ -116,26 +112,21 @@ std::string Requests::command_error(std::string_view command) const {
                      kCommandBytesMax);
 }
 
-// Returns how many more records, such as counters, the state machine may create. The limit is
-// record_count_max.
-//
-// Commands that the leader has accepted but not yet applied may create records too. The leader
-// treats these records as if they already existed. A follower can only estimate the result, because
-// its state may be out of date.
+// Returns how many more records, such as counters, the state machine may create. On a follower,
+// this is only an estimate, because its state may be out of date.
 uint64_t Requests::room_for_records() const {
+  // Also count the records that accepted commands may still create. Otherwise, many writes that
+  // arrive together could exceed the limit.
   const uint64_t used = node_.state.machine().record_count() + awaited_record_count_;
   return node_.config.record_count_max - std::min(node_.config.record_count_max, used);
 }
 
-// Before a follower answers a read, it asks the leader how far it must apply the log (the read
-// index). This function tries to answer that request at once, and returns true on success.
-//
-// Normally, the leader must first have a quorum confirm that it still leads. A group of three can
-// skip this step: the request shows that the follower still accepts the leader, and the two nodes
-// together are a quorum (see Raft::read_index_for()).
+// Tries to answer a follower's request for a read index at once. Returns true on success.
 bool Requests::answer_follower(Endpoint from, const ClientRequest& request) {
   const auto* question = std::get_if<ReadIndexRequest>(&request.operation);
   if (question == nullptr || is_client(from)) return false;
+  // Normally, a quorum must first confirm that this node still leads. But the request shows that
+  // the follower still accepts this leader, and in a group of three, the two are a quorum.
   const LogIndex index = node_.raft->read_index_for(node_of(from), question->term);
   if (index == LogIndex(0)) return false;
   answer(from, request.request_id, {.index = index});
@@ -167,15 +158,13 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
   ask_at_ = node_.now + kUpToDateTimeouts * node_.config.raft.election_timeout_min;
 }
 
-// Asks the leader how much of the log this node must apply before it may answer reads (the read
-// index). One request serves all reads that have arrived since the last call.
-//
-// The node also asks now and then when no reads are waiting. Once it has applied the log up to the
-// read index, it has everything that was committed when it asked. If it later loses contact with
-// the leader, it can tell clients that its data was up to date at that time.
+// One request for a read index serves all reads that have arrived since the last call.
 void Requests::ask_for_read_index() {
   const Raft& raft = *node_.raft;
   if (node_.now >= ask_at_ && raft.leader() != kNoNode) {
+    // No client has read for a while, so start a dummy read. Its completion proves that this node
+    // was up to date when the read began. If the node later loses the leader, it can tell clients
+    // how old its data may be.
     admit_read(kNobody, ClientRequest{.operation = ReadIndexRequest{}}, /*can_confirm=*/true);
   }
   const uint64_t context = std::exchange(new_reads_context_, 0);
@@ -184,13 +173,14 @@ void Requests::ask_for_read_index() {
     node_.inputs.emplace_back(ReadRequest{context});
     return;
   }
-  // Send the leader this node's term, as a promise that this node has not voted in any later term.
-  // The promise helps the leader to confirm that it still leads. Send 0 instead if this node may
-  // have forgotten a vote, because its log is damaged, or if its term is not on disk yet.
+  // Decide whether this node can promise that it has not voted in a later term. It cannot if its
+  // term is not on disk yet, or if damage to its log may have erased a vote.
   const bool promises = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest question;
   question.request_id = context;
   question.forwarded = true;
+  // Sending the term makes this promise, and 0 makes none. The promise helps the leader to rule out
+  // that a newer leader was elected.
   question.operation = ReadIndexRequest{promises ? raft.term() : Term(0)};
   node_.send(endpoint_of(raft.leader()), std::move(question));
 }
@@ -246,10 +236,9 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   }
   ClientResponse relayed = response;
   relayed.request_id = forward->request_id;
-  // A refusal does not always mean that the command was not executed, because the network can
-  // deliver a forwarded request twice. For example, the leader executes the first copy, the session
-  // expires, and the leader refuses the second copy. If something like this may have happened, tell
-  // the client that the outcome is unknown.
+  // The network can deliver a forwarded request twice, so some refusals leave the outcome unknown.
+  // For example, the leader executes the first copy, the session expires, and the leader refuses
+  // the second copy.
   const bool of_this_copy =
       relayed.outcome == Outcome::kNotApplied ||
       (relayed.outcome == Outcome::kRejected && refuses_one_copy(relayed.reason));
@@ -258,18 +247,16 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   forwards_.erase(forward);
 }
 
-// Handles the leader's answer to ask_for_read_index(). The answer is a log index. This node must
-// apply the log up to this index before it answers the waiting reads.
-//
-// Older reads may still have no index, for example because an earlier answer was lost. They get the
-// same index. This is safe, because a read may use any index that the leader chose after the read
-// arrived.
+// Handles the leader's answer to ask_for_read_index(), and gives the read index to the waiting
+// reads.
 void Requests::on_read_index(const ClientResponse& response) {
   const auto [first, end] = find_context(reads_, response.request_id);
   if (first == end || first->index != LogIndex(0)) {
     node_.note(NoteKind::forward_answer_late);
     return;
   }
+  // Include older reads that still have no index, for example because an answer was lost. This is
+  // safe: a read may use any index that the leader chose after the read arrived.
   const auto first_waiting = first_without_index();
   if (response.outcome != Outcome::kOk) {
     fail_reads(first_waiting, end, response.reason, response.error_msg);
@@ -279,9 +266,8 @@ void Requests::on_read_index(const ClientResponse& response) {
     read->index = response.index;
     read->by_lease = response.by_lease;
     if (read->query || read->client == kNobody) continue;
-    // This client wants only the read index, and no data. It runs inside this node (for example,
-    // the Redis front end), and will read the state machine itself. So send it the index now,
-    // without waiting until this node has applied the log that far.
+    // This client, such as the Redis front end, runs inside this node and reads the state machine
+    // itself. It wants only the index, so answer without waiting until the log is applied that far.
     answer(read->client, read->request_id, {.index = response.index});
     read->client = kNobody;
   }
@@ -295,16 +281,15 @@ std::deque<Requests::WaitingRead>::iterator Requests::first_without_index() {
                               [](const WaitingRead& read) { return read.index != LogIndex(0); });
 }
 
-// Fails the requests that are waiting for an answer from a former leader, so that their clients can
-// try again without waiting for a timeout.
-// - Reads fail as soon as this node stops following the old leader.
-// - Forwarded commands fail only when a new leader is known. Until then, the old leader may still
-//   report whether they were applied.
+// Fails the requests that wait for a former leader, so that their clients can try again without
+// waiting for a timeout.
 void Requests::give_up_old_leader() {
   const NodeId leader = node_.raft->leader();
   leaderless_since_ = leader == kNoNode ? std::min(leaderless_since_, node_.now) : kNever;
   if (leader == leader_) return;
   fail_reads(first_without_index(), reads_.end(), Reason::kLeadershipLost);
+  // Keep the forwarded commands until a new leader is known. Until then, the old leader may still
+  // report whether they were applied.
   if (leader == kNoNode) return;
   const NodeId old_leader = std::exchange(leader_, leader);
   if (forwards_.empty()) return;
@@ -444,8 +429,7 @@ bool Requests::answer_stale(const WaitingRead& read) {
 }
 
 // Gives up on the reads from `first` to `end`, because this node cannot confirm that it is up to
-// date. If a client accepts stale data, it gets an answer from this node's current state. All other
-// clients get a failure with the code `reason` and the message `error`.
+// date. Clients that accept stale data get that instead of a failure.
 void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
                           std::deque<WaitingRead>::iterator end, Reason reason,
                           const std::string& error) {
@@ -458,12 +442,10 @@ void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
 
 // Returns true if the state machine has applied the log entry that `token` names. A client sends a
 // token to avoid reading an older state than it has already seen.
-//
-// The token names the entry by its index and its term. If the token has no term, or the entry is no
-// longer in the log, only the index is checked.
 bool Requests::includes(const Token& token) const {
   const Term term = term_of(token.index);
   return token.index <= node_.state.applied_index() &&
+         // Skip the term check if the entry is no longer in the log, or the token has no term.
          (term == token.term || term == Term(0) || token.term == Term(0));
 }
 

@@ -93,14 +93,13 @@ class Requests {
     // is one item of data, such as a counter.
     uint64_t added_record_count;
   };
-  // A dummy client address for reads that the node starts itself. Such a read returns no data. But
-  // like any read, it completes only when the node has caught up with the leader. So the node
-  // learns that its state is up to date (see ask_for_read_index()).
+  // A dummy client address for reads that the node starts itself, only to learn that its state is
+  // up to date (see ask_for_read_index()).
   static constexpr Endpoint kNobody{0};
-  // A read that cannot be answered yet. First, the node finds out how much of the log the answer
-  // must include (the read index). Then it waits until it has applied that much. The node asks only
-  // once for all reads that arrive together, and `context` is the id of that question.
+  // A read that waits, first for its read index, and then until the node has applied the log that
+  // far.
   struct WaitingRead {
+    // The id of the request for the read index. Reads that arrive together share one request.
     uint64_t context = 0;
     Endpoint client;
     uint64_t request_id = 0;
@@ -165,21 +164,18 @@ class Requests {
   // not match new ones.
   uint64_t next_context_;
   std::deque<WaitingWrite> writes_;
-  // The waiting writes in writes_ will create at most this many new records, such as counters. When
-  // the node checks the limit record_count_max, it counts these records as if they already existed.
-  // Otherwise, many writes that arrive together could exceed the limit.
+  // The writes in writes_ will create at most this many new records, such as counters. These
+  // records already count towards record_count_max.
   uint64_t awaited_record_count_ = 0;
   // The reads that wait for an answer, oldest first. Each read first waits to learn its read index:
   // the last log entry that its answer must include. It then waits until this node has applied that
   // entry.
   std::deque<WaitingRead> reads_;
-  // The id shared by all reads that arrive in the same call of Node::wake(). The node asks the
-  // leader only once for these reads, and uses the id to match the answer to all of them. 0: no
-  // read has arrived in this call yet.
+  // The `context` of all reads that arrive in the current Node::wake(), so that one request for a
+  // read index serves them all. 0: no read has arrived yet.
   uint64_t new_reads_context_ = 0;
-  // When this node will next ask the leader "am I up to date?", even if no client is reading. If
-  // the node later loses the leader, it can tell clients that its data was up to date at the last
-  // such check (see ask_for_read_index()).
+  // When this node will next check that it is up to date, even if no client is reading (see
+  // ask_for_read_index()).
   Time ask_at_ = Time::min();
   // This node's state is known to include everything that was committed before this time.
   // Time::min() if no such time is known yet. The node uses it to tell a client how far out of date

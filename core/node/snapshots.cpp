@@ -84,9 +84,8 @@ void Snapshots::drop() {
 Time Snapshots::deadline(Time now) const {
   if (is_reading_state()) return now;
   Time deadline = kNever;
-  // Wake up when the next snapshot is due. If it is already overdue, set no timer: the snapshot is
-  // waiting for something else, such as the end of an earlier snapshot. That event will wake the
-  // node, and every wake-up checks whether the snapshot can begin.
+  // An overdue snapshot needs no timer. It is waiting for another event, such as the end of an
+  // earlier snapshot, and that event will wake the node.
   if (due_at_ > now) deadline = due_at_;
   if (node_.storage.is_full()) deadline = std::min(deadline, std::max(room_due_at_, now));
   return deadline;
@@ -94,11 +93,10 @@ Time Snapshots::deadline(Time now) const {
 
 // ---- Deleting old log entries
 
-// Tells Raft and the storage how much of the log they can delete after a new snapshot. Does nothing
-// until the snapshot is durable. If the snapshot came from the leader, this function also waits
-// until the state machine has caught up with the snapshot.
+// Tells Raft and the storage how much of the log they can delete, once a new snapshot is durable.
 void Snapshots::maybe_adopt() {
   const std::optional<SnapshotId>& held = node_.storage.snapshot();
+  // If the snapshot came from the leader, wait until the state machine has caught up with it.
   if (!held || held->last.index > node_.state.applied_index()) return;
   if (node_.raft->snapshot() && node_.raft->snapshot()->last.index >= held->last.index) return;
   const LogIndex base = log_base_after(held->last.index);
@@ -107,12 +105,13 @@ void Snapshots::maybe_adopt() {
 }
 
 // Returns the index up to which the log should be deleted, now that a snapshot covers the entries
-// up to `last`. The result can be below `last`, because the node keeps up to kept_log_bytes of the
-// newest covered entries. A follower that is only slightly behind then needs no snapshot.
+// up to `last`.
 LogIndex Snapshots::log_base_after(LogIndex last) const {
   const Log& log = node_.raft->log();
   LogIndex base = std::min(last, node_.raft->durable_index());
   if (base <= log.base_index()) return log.base_index();
+  // Keep the newest covered entries, so that a follower that is only slightly behind needs no
+  // snapshot.
   uint64_t kept_bytes = 0;
   while (base > log.base_index()) {
     kept_bytes += log.at(base).data.size();
@@ -164,10 +163,9 @@ void Snapshots::maybe_begin(Time now) {
   if (applied < held) return;
   if (again) node_.note(NoteKind::snapshot_unreadable, kNoNode, held.value());
   if (!again && applied == held) return;
-  // Skip the snapshot if the node has already tried to take one at this index, unless:
-  // - `again`: the existing snapshot is unreadable and must be replaced.
-  // - `for_room`: the disk is full. The last attempt may have failed for lack of space, and some
-  //   space may have become free since then.
+  // Do not try twice at the same index, because the content would be the same. The exceptions are:
+  // - `again`: the existing snapshot is unreadable.
+  // - `for_room`: the last attempt may have failed on the full disk, which may have more room now.
   if (!again && !for_room && applied <= tried_at_) return;
   tried_at_ = applied;
   node_.note(NoteKind::snapshot_begun, kNoNode, applied.value());
@@ -177,9 +175,8 @@ void Snapshots::maybe_begin(Time now) {
   read_state();
 }
 
-// Copies a little more of the state machine's content into the current piece of the snapshot, and
-// hands the piece to the storage when it is full. Each call copies only about kFillBytes, so that
-// other work can run between the calls.
+// Copies a little more of the state into the snapshot's current piece, so that other work can run
+// between the calls. Hands the piece to the storage when it is full.
 void Snapshots::read_state() {
   if (!reader_->fill(kFillBytes)) return;
   if (reader_->take_piece(own_piece_)) reader_.reset();
@@ -237,6 +234,8 @@ void Snapshots::receive_piece(SnapshotRequest&& request) {
   // Ignore the piece if this node is not waiting for one: either it is still storing the previous
   // piece, or it already has them all. It asks the leader for the next piece when it is ready.
   if (incoming_ && phase_ != Phase::kCollecting) return;
+  // Only one snapshot is written at a time. So a new one from the leader replaces any unfinished
+  // snapshot, including this node's own.
   if (request.piece == 0 && (!incoming_ || incoming_->id != request.id)) {
     drop();
     phase_ = Phase::kCollecting;

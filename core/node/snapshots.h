@@ -1,9 +1,7 @@
-// The class Snapshots is the part of a node that manages snapshots:
-// - It decides when to take a snapshot of the node's own state, and takes it while the node
-//   continues to apply log entries.
-// - It decides how much of the log can be deleted after a snapshot, and makes room on a full disk.
-// - On the leader, it sends the snapshot to followers, one piece at a time.
-// - On a follower, it receives a snapshot from the leader.
+// Snapshots is the part of a node that:
+// - takes snapshots of the node's state, while the node continues to apply log entries
+// - decides how much of the log can then be deleted, and makes room on a full disk
+// - sends snapshots to followers piece by piece, and receives them from the leader
 #pragma once
 
 #include <cstdint>
@@ -60,9 +58,8 @@ class Snapshots {
   Time deadline(Time now) const;
 
  private:
-  // How far the writing of the current snapshot has got. There is only one such snapshot at a time:
-  // either this node's own, or one that is arriving from the leader. The node abandons its own
-  // snapshot if the leader's begins to arrive.
+  // The progress of the snapshot that is being written. There is only one at a time: either this
+  // node's own, or one that is arriving from the leader.
   enum class Phase : uint8_t {
     // There is no unfinished snapshot.
     kNone,
@@ -143,9 +140,7 @@ class Snapshots {
   // The total size of the data in all entries that were applied since the last snapshot began.
   uint64_t applied_bytes_ = 0;
   // The applied index at which the node began its last snapshot. The node normally takes no second
-  // snapshot at the same index, because the content would be the same. It does so only if the first
-  // one is unreadable, or if the first one failed and the node needs a snapshot to free a full
-  // disk.
+  // snapshot at the same index (see maybe_begin()).
   LogIndex tried_at_;
   Time due_at_ = kNever;
 

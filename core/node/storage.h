@@ -76,13 +76,12 @@ struct Recovered {
 // (the term and the vote), deletes the old log if `reset` is set, and then writes `entries`.
 struct StorageWrite {
   std::optional<HardState> hard_state;
-  // The log entries to write, with consecutive indexes. If they begin at index 7, for example, they
-  // replace all stored entries from 7 on. Even after a crash during the write, the log never
-  // contains new entries followed by leftover old ones.
+  // Consecutive log entries, which replace all stored entries from their first index on. Even a
+  // crash during the write never leaves old entries after new ones.
   std::vector<Entry> entries;
-  // If this is set, the storage resets the log: it deletes all stored entries, and begins a new log
-  // after the entry given here. This happens when a snapshot from the leader replaces the log. The
-  // value is the snapshot's last entry, and the snapshot must already be durable.
+  // Set when a snapshot from the leader replaces the log. The storage deletes all entries, and
+  // begins a new log after this entry, the snapshot's last.
+  // REQUIRES: the snapshot is already durable.
   std::optional<EntryMark> reset = {};
   // If true, this write records that the node's damaged log has been fully repaired. After a
   // restart, the storage then reports the log as undamaged (kWhole).
@@ -93,16 +92,13 @@ struct StorageWrite {
 class StorageClient {
  public:
   virtual ~StorageClient() = default;
-  // Called when the current write has reached the disk (`durable` is true), or when the storage has
-  // failed (`durable` is false). A failure can be reported even while no write is under way. The
-  // node must then stop, because nobody knows what the disk contains. The storage accepts no
-  // further write.
+  // Called with `durable` true when the current write has reached the disk.
+  //
+  // Called with false when the storage fails, even between writes. Nobody knows what the disk
+  // contains then, so the storage accepts no more writes, and the node must stop.
   virtual void on_storage_done(bool durable, const std::string& error) = 0;
-  // Called when write_piece() or finish_snapshot() has completed.
-  // - If `ok` is true after finish_snapshot(), the snapshot is durable and was read back without
-  //   errors. Storage::snapshot() now returns it.
-  // - If `ok` is false, the storage has abandoned the new snapshot. The log and older snapshots are
-  //   not affected.
+  // Called when write_piece() or finish_snapshot() has completed. If `ok` is false, the storage has
+  // abandoned the new snapshot. The log and older snapshots are not affected.
   virtual void on_snapshot_written(bool ok, const std::string& error) = 0;
   // The storage has read the snapshot piece that the node has requested with Storage::read_piece().
   // `data` is the content of the piece. It is empty if the piece cannot be read or the snapshot no
@@ -116,9 +112,9 @@ class Storage {
  public:
   virtual ~Storage() = default;
 
-  // Reads everything that is stored, and blocks until this is done. `expected` is the identity of
-  // this node. If the data belongs to another node, the result is kRefused. If nothing is stored
-  // yet, the first write also stores `expected`.
+  // Reads everything that is stored, and blocks until this is done.
+  // - If the data belongs to a node other than `expected`, the result is kRefused.
+  // - If nothing is stored yet, the first write also stores `expected`.
   // REQUIRES: this function is called exactly once, before all other functions.
   virtual Recovered recover(const Identity& expected, StorageClient* client) = 0;
 
@@ -128,8 +124,8 @@ class Storage {
 
   // ---- Snapshots. The storage writes one snapshot at a time. It can write to the log meanwhile.
 
-  // Begins a new snapshot that covers the log up to the entry `last`. If the previous snapshot is
-  // unfinished, the storage drops it, and does not call on_snapshot_written() for it any more.
+  // Begins a snapshot that covers the log up to `last`. An unfinished earlier snapshot is dropped,
+  // with no further call of on_snapshot_written().
   // REQUIRES: the new snapshot covers at least as much of the log as snapshot() does.
   virtual void begin_snapshot(const EntryMark& last) = 0;
   // write_piece() adds a piece to the snapshot. finish_snapshot() must be called after the last
@@ -137,23 +133,23 @@ class Storage {
   // StorageClient::on_snapshot_written().
   // REQUIRES: begin_snapshot() was called, and no call for this snapshot is unfinished.
   virtual void write_piece(std::string_view piece) = 0;
+  // If this succeeds, the snapshot is durable and was read back without errors. snapshot() then
+  // returns it.
   virtual void finish_snapshot() = 0;
   // Returns the newest durable snapshot, if there is one.
   virtual const std::optional<SnapshotId>& snapshot() const = 0;
   // Reads a piece of a snapshot, and then calls StorageClient::on_snapshot_read(). Any number of
   // pieces may be read at the same time.
   virtual void read_piece(const SnapshotId& id, uint64_t piece) = 0;
-  // Tells the storage that the node no longer needs the log entries up to and including `base`. The
-  // log consists of several files, called segments. The storage deletes a segment as soon as none
-  // of its entries are needed.
+  // Lets the storage delete the log entries up to and including `base`. It deletes a log file as
+  // soon as none of the file's entries are needed.
   // REQUIRES: snapshot() covers the entry `base`.
   virtual void compact(LogIndex base) = 0;
 
   // ---- A full disk
 
-  // Returns true if the disk has no room for more entries. The node should then write no entries,
-  // because such a write would wait until there is room. The term, the vote and a new leader's
-  // no-op entry can still be written, because the storage reserves space for them.
+  // Returns true if the disk has no room for more entries. The node should then write none, because
+  // the write would wait. Space is reserved for the term, the vote and a new leader's no-op entry.
   virtual bool is_full() const = 0;
   // Checks whether the disk has room again, and continues a write that has waited for room. The
   // node must call this from time to time while is_full() is true.

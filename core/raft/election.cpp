@@ -7,9 +7,8 @@
 
 namespace tally {
 
-// Before a node begins a new term, it asks the other nodes whether they would vote for it. This is
-// called a pre-vote (thesis §9.6). A node that was cut off, or whose log is behind, gets no quorum
-// of pre-votes, so it cannot disturb a group that has a leader.
+// Asks the other nodes whether they would vote for this node (a pre-vote, thesis §9.6). Asking
+// first keeps a node that cannot win from raising the term and disturbing the leader.
 void Raft::start_pre_vote() {
   role_ = Role::kPreCandidate;
   leader_ = kNoNode;
@@ -68,11 +67,9 @@ bool Raft::is_up_to_date(const VoteRequest& request) const {
 
 // Returns true if this node believes that a node other than `candidate` still leads. It then
 // refuses to vote (thesis §4.2.3).
-//
-// A follower believes this if it has heard from that leader within election_timeout_min. If this
-// node is the leader itself, the result is always true: it would have stepped down if it had lost
-// contact with a quorum.
 bool Raft::hears_other_leader(NodeId candidate) const {
+  // A leader can assume that it still leads: it would have stepped down if it had lost contact with
+  // a quorum.
   if (is_leader()) return true;
   return leader_ != kNoNode && leader_ != candidate &&
          now_ - leader_heard_at_ < config_.election_timeout_min;
@@ -96,10 +93,9 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
         0);
   }
-  // Ignore the request if the candidate's current term is implausibly high. Otherwise, a forged
-  // message could raise the term to its maximum, and no further election would be possible.
-  //
-  // In a pre-vote, the candidate has not entered request.term yet. Its current term is one lower.
+  // Ignore an implausibly high term. Otherwise, a forged message could use up all terms, and no
+  // further election would be possible.
+  // (A pre-vote request names the candidate's next term, so its current term is one lower.)
   if (!is_in_reach(from, pre_vote ? request.term - 1 : request.term)) return;
   if (!pre_vote && request.term > term()) {
     note(NoteKind::higher_term_seen, from, request.term.value(), term().value());
@@ -159,8 +155,7 @@ void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
 }
 
 // Starts an election at once, because the leader has asked this node to take over (thesis §3.10).
-// This node normally wins, because it has already received the leader's whole log. It skips the
-// pre-vote, since the other nodes still hear from the leader and would refuse.
+// This node normally wins, since it already has the leader's whole log.
 void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
   const bool follows = role_ == Role::kFollower && leader_ == from && timeout_now.term == term();
   if (!follows || is_repairing() || full_ || !may_campaign()) {
@@ -168,10 +163,10 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
     return;
   }
   note(NoteKind::transfer_received, from);
-  // A leader may have a lease: the right to answer reads for a while without asking a quorum. So a
-  // new leader normally waits for all leases to end before it commits. This node need not wait. The
-  // leader that hands over has given up its lease, and the leases of its predecessors have ended.
+  // This node need not wait for any lease to end before it commits. The old leader has given up its
+  // lease, and all earlier leases have ended.
   leases_end_at_ = Time::min();
+  // Skip the pre-vote. The other nodes still hear from the leader, so they would refuse it.
   start_election(/*transfer=*/true);
 }
 
@@ -182,16 +177,14 @@ void Raft::on_peer_gone(NodeId node) {
   if (role_ != Role::kFollower || leader_ != node || quick_attempts_ > 0) return;
   note(NoteKind::leader_gone, node);
   quick_attempts_ = kQuickAttempts;
-  // The leader is gone, so this node should be able to vote for a new one at once. But a node
-  // refuses to vote if it has recently heard from its leader. So pretend that the last contact was
-  // a whole election timeout ago.
+  // A node refuses to vote if it has heard from its leader recently. Pretend that the last contact
+  // was an election timeout ago, so that this node can vote at once.
   leader_heard_at_ = std::min(leader_heard_at_, now_ - config_.election_timeout_min);
   // The code below shortens the election timeout. Skip it if this node's disk is full, so that a
   // node with free disk space can win first.
   if (full_) return;
-  // All followers notice at about the same time that the leader is gone. If they all asked for
-  // votes at once, the votes would be split, and nobody would win. So the followers begin one after
-  // the other, in the order of their ids.
+  // The followers start their elections one after the other, in the order of their ids. Otherwise,
+  // they would all start at about the same time and split the votes.
   int64_t earlier_count = 0;
   for (const Member& member : members().list()) {
     if (member.votes && member.id != node && member.id < config_.id) ++earlier_count;

@@ -36,9 +36,8 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
   expect_lease(request.lease);
   hear_of_repair(from, request);
   const LogIndex prev = request.prev_log_index;
-  // True if this node's log compaction has already removed the entry `prev`. (The request then has
-  // no entries left, because skip_compacted() has dropped them.) There is no need to compare the
-  // logs: compaction removes only committed entries, and these are the same on all nodes.
+  // If compaction has removed the entry `prev`, the logs need not be compared. Compaction removes
+  // only committed entries, and these are the same on all nodes.
   const bool compacted = prev < log_.base_index();
   if (!compacted && (prev > log_.last_index() || log_.term_at(prev) != request.prev_log_term)) {
     refuse_append(from, request);
@@ -69,13 +68,11 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
 
 // Answers a message from a leader whose term is over. The answer contains the newer term, so that
 // the old leader steps down.
-//
-// An answer normally repeats two fields of the request, `round` and `sent_at`. They tell the leader
-// "this node still followed you when you sent that request". This answer leaves them out, because
-// the old leader may be re-elected before the answer arrives. It would then wrongly count this node
-// as a supporter, and could answer reads without a real quorum.
 void Raft::refuse_stale_term(NodeId from, Term stale) {
   note(NoteKind::append_refused_stale_term, from, stale.value(), term().value());
+  // Do not copy `round` and `sent_at` from the request. If the old leader were re-elected before
+  // this answer arrives, it would take them as proof that this node follows it. It could then
+  // answer reads without a real quorum.
   send_durable(from, AppendReply{.term = term(),
                                  .success = false,
                                  .match_index = LogIndex(0),
@@ -101,10 +98,11 @@ bool Raft::can_lead(NodeId from, Term term) {
   return false;
 }
 
-// Makes this node ignore the leader `from` for a while, because it has sent a message that no
-// honest leader would send. Such a message suggests that the leader's log contains forged entries.
-// The leader may then never be able to commit anything, and would block the group. A leader that
-// its followers ignore has to step down, so another node can be elected.
+// Ignores the leader `from` for a while, so that it has to step down. Called after a message that
+// no honest leader would send.
+//
+// Such a leader may have forged entries in its log. It might never be able to commit, and would
+// then block the group.
 void Raft::distrust(NodeId from) {
   distrusted_ = from;
   distrusted_until_ = now_ + kDistrustTimeouts * config_.election_timeout_min;
@@ -128,9 +126,7 @@ bool Raft::is_possible(const AppendRequest& request) const {
   return term <= request.term;
 }
 
-// Returns false if `request` changes the group's members in a way that no honest leader would. A
-// new list of members applies even before it is committed, so a forged list could immediately
-// exclude all honest nodes.
+// Returns false if `request` changes the members in a way that no honest leader would.
 // REQUIRES: the log holds the entry before the first entry of `request`.
 bool Raft::can_change_members(const AppendRequest& request) const {
   const auto is_change = [](const Entry& entry) { return entry.type == EntryType::kMembers; };
@@ -145,6 +141,8 @@ bool Raft::can_change_members(const AppendRequest& request) const {
   for (const Entry& entry : request.entries) {
     if (entry.type != EntryType::kMembers || entry.index <= settled) continue;
     std::optional<Members> next = Members::decode(entry.data.view());
+    // A list of members applies even before it is committed. Without this check, a forged list
+    // could exclude all honest nodes at once.
     if (!next || !next->can_follow(before)) return false;
     before = *std::move(next);
   }
@@ -182,16 +180,14 @@ void Raft::skip_compacted(AppendRequest& request) const {
   if (request.prev_log_index == base) request.prev_log_term = log_.term_at(base);
 }
 
-// Called when this node's disk is full. Cuts the new entries off `request`, so that they are left
-// out of the log. There is no room to store them.
-//
-// The exception is the empty (no-op) entry with which each leader begins its term. The leader
-// cannot commit anything or answer reads without this entry, so the storage reserves space for it.
+// Cuts the new entries off `request`, because this node's disk is too full to store them.
 void Raft::leave_new_entries(NodeId from, AppendRequest& request) {
   const auto is_new = [&](const Entry& entry) {
     return entry.index > log_.last_index() || log_.term_at(entry.index) != entry.term;
   };
   const auto takes_room = [&](const Entry& entry) {
+    // Accept a no-op entry even now: the storage reserves space for it. A new leader needs its
+    // no-op entry before it can commit or answer reads.
     return is_new(entry) && entry.type != EntryType::kNoop;
   };
   const auto first = std::find_if(request.entries.begin(), request.entries.end(), takes_room);
@@ -252,12 +248,12 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
   send_durable(from, reply);
 }
 
-// Returns true if this node may acknowledge entries now. It must wait in two cases:
-// - The current term is not on disk yet.
-// - A snapshot has replaced the log in memory, but the old log is still on disk. Only the snapshot
-//   file then holds the new entries. If that file were damaged and the node restarted, the node
-//   would find an intact old log. So it would not notice that it had lost acknowledged entries.
+// Returns true if this node may acknowledge entries now. It must wait while the current term is not
+// on disk, or while the disk still holds a log that a snapshot has replaced.
 bool Raft::may_acknowledge() const {
+  // Until the old log is deleted, only the snapshot file holds the new entries. If that file were
+  // damaged, the node would restart with the intact old log. It would not notice that it had lost
+  // acknowledged entries.
   const auto is_reset = [](const Persisting& write) { return write.reset; };
   return durable_hard_state_.term == term() && !persist_owed_.reset &&
          std::none_of(persisting_.begin(), persisting_.end(), is_reset);
@@ -265,21 +261,17 @@ bool Raft::may_acknowledge() const {
 
 // Tells the leader how far this node has the leader's log on disk. The two logs are known to match
 // up to the index `verified`.
-// - If `request` contains entries, the answer waits until they are on disk.
-// - A heartbeat is answered without waiting for entries, so that a node with a slow disk does not
-//   seem dead. The answer may then name a lower index than `verified`.
-// Both kinds of answer also wait in the two cases listed at may_acknowledge() above.
 void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
   const bool may_answer = may_acknowledge();
   if (durable_index_ < verified || !may_answer) {
-    // The answer must wait for the disk, so record that this node owes the leader an answer. One
-    // answer will later cover all waiting requests. It must repeat the fields `round` and `sent_at`
-    // of the newest request, so keep the highest values.
-    //
-    // Values from different leaders are never mixed, because a new term cancels the owed answer.
+    // The acknowledgement must wait for the disk. One answer will later cover all waiting requests,
+    // so remember `round` and `sent_at` of the newest one.
     owed_round_ = acknowledge_owed_ ? std::max(owed_round_, request.round) : request.round;
     owed_sent_at_ = acknowledge_owed_ ? std::max(owed_sent_at_, request.sent_at) : request.sent_at;
+    // A new term clears this flag, so values from different leaders are never mixed.
     acknowledge_owed_ = true;
+    // Answer a heartbeat even if entries are still being written, so that a node with a slow disk
+    // does not seem dead.
     if (!may_answer || !request.entries.empty()) return;
   }
   send_success(std::min(durable_index_, verified), request.prev_log_index, request.round,
@@ -302,12 +294,11 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
                             .priority = priority()});
 }
 
-// If this node is repairing its damaged log, stores `request.repair_index`. With this index, the
-// leader says how far the log must be restored.
-//
-// Each repair has an id (repair_). If a delayed request has the id of an earlier repair, its index
-// is ignored. The node may have lost more entries since then, so that index could be too low.
+// If this node is repairing its damaged log, records how far the leader says that the log must be
+// restored.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
+  // Ignore a delayed request that belongs to an earlier repair. This node may have lost more
+  // entries since then, so the index in that request could be too low.
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
     note(NoteKind::repair_index_known, from, request.repair_index.value());
@@ -415,10 +406,10 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
   acknowledge(held, last.index);
 }
 
-// Handles the news that the leader has committed an entry. If this node has the same entry, it
-// commits its own log up to there. This is safe because two logs that share an entry also share all
-// earlier entries (thesis §3.5).
+// Handles the news that the leader has committed an entry.
 void Raft::on_committed(const Committed& committed) {
+  // If this node has the same entry, it can safely commit up to there: two logs that share an entry
+  // also share all earlier entries (thesis §3.5).
   if (log_.holds({committed.index, committed.term, LogTime()})) advance_commit(committed.index);
 }
 

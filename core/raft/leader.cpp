@@ -11,10 +11,10 @@
 namespace tally {
 namespace {
 
-// A leader tries to hand leadership over to a node with a higher priority. After each attempt, it
-// pauses before it tries again. The first pause takes kYieldPauseMin election timeouts. Each
-// further pause is twice as long as the one before, up to kYieldPauseMax election timeouts.
+// The shortest pause between two attempts to hand leadership over to a node with a higher priority,
+// in election timeouts.
 constexpr int kYieldPauseMin = 4;
+// The pause doubles after each attempt, up to this many election timeouts.
 constexpr int kYieldPauseMax = 256;
 
 }  // namespace
@@ -24,6 +24,7 @@ Value Raft::quorum_value(Value own, Value least, Get get) const {
   return members().quorum_value<Value>([&](NodeId id) {
     if (id == config_.id) return own;
     const Progress& progress = *leading_->find(id);
+    // A follower with a damaged log must not help to form a quorum, so it gets the lowest value.
     return progress.repair == 0 ? get(progress) : least;
   });
 }
@@ -91,10 +92,6 @@ const Raft::Progress* Raft::best_successor() const {
 
 // Hands leadership over to a follower that has caught up and has a higher priority than this
 // leader.
-//
-// Clients must wait during each attempt, and the attempts can keep failing, for example if the
-// follower cannot reach a quorum. So the leader pauses between attempts, and doubles the pause each
-// time. After a long time without attempts, it starts with the shortest pause again.
 void Raft::maybe_yield() {
   const auto is_preferred = [&](const Progress& each) { return each.priority > priority(); };
   if (std::none_of(leading_->followers.begin(), leading_->followers.end(), is_preferred)) return;
@@ -102,9 +99,13 @@ void Raft::maybe_yield() {
   if (transfer_to() != kNoNode || now_ < yields_from_ || !is_settled) return;
   const Progress* best = best_successor();
   if (best == nullptr || best->priority <= priority() || !is_close(*best)) return;
+  // Pause between attempts, because clients must wait during each one. Attempts can keep failing,
+  // for example if the follower cannot reach a quorum.
   const Duration least = kYieldPauseMin * config_.election_timeout_min;
   const Duration most = kYieldPauseMax * config_.election_timeout_min;
   const bool is_recent = now_ - yields_from_ < most;
+  // Double the pause each time. After a long time without attempts, start with the shortest pause
+  // again.
   yield_pause_ = std::clamp(is_recent ? 2 * yield_pause_ : least, least, most);
   yields_from_ = now_ + yield_pause_;
   on_transfer(Transfer{best->id});
@@ -112,18 +113,18 @@ void Raft::maybe_yield() {
 
 // Completes a transfer of leadership by asking the chosen follower to start an election. Cancels
 // the transfer if it takes too long.
-//
-// The leader first waits until its whole log is committed and the follower has stored all of it.
-// Then no write is lost, and no other node has a newer log than the follower.
 void Raft::maybe_transfer() {
   if (transfer_to() == kNoNode) return;
   const Progress* chosen = leading_->find(transfer_to());
   if (chosen == nullptr || now_ >= leading_->transfer_until) {
     note(NoteKind::transfer_given_up, transfer_to());
+    // Leave lease_given_up set, because a request to take over may still reach the follower.
     leading_->transfer_to = kNoNode;
     return;
   }
   const LogIndex last = log_.last_index();
+  // Wait until the whole log is committed and the follower has stored all of it. Then no write is
+  // lost, and no other node has a newer log than the follower.
   if (leading_->transfer_sent || chosen->match_index < last || commit_index_ < last) return;
   leading_->transfer_sent = true;
   leading_->lease_given_up = true;
@@ -174,9 +175,8 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
       ++doubtful_count;
     }
     const uint64_t lag = log_.last_index() - progress->match_index;
-    // A learner (a non-voting member) has caught up if it lags only a little, and has acknowledged
-    // at least one entry. The second condition matters if the leader's log is short, because even a
-    // learner with no entries then lags only a little.
+    // Require at least one acknowledged entry. If the leader's log is short, is_close() is true
+    // even for a learner with no entries.
     const bool has_caught_up =
         progress->match_index > LogIndex(0) && is_close(*progress) && progress->repair == 0;
     if (!now->votes && !has_caught_up) {
@@ -235,11 +235,8 @@ void Raft::maybe_end_change() {
   become_follower(term(), kNoNode);
 }
 
-// Updates the list of followers, so that it contains all current members except this node.
-//
-// A new follower may have the same id as a removed node that has lost its data. Late answers from
-// the removed node must not count, because the new follower lacks the entries that they
-// acknowledge. So new followers' answers count only for messages sent at `loss_known_at` or later.
+// Updates the list of followers, so that it contains all current members except this node. The
+// leader will ignore a new follower's answers to messages sent before `loss_known_at`.
 void Raft::update_followers(Time loss_known_at) {
   std::erase_if(leading_->followers,
                 [&](const Progress& each) { return members().find(each.id) == nullptr; });
@@ -251,6 +248,8 @@ void Raft::update_followers(Time loss_known_at) {
     // A new follower has had no chance to answer yet. Pretend that it has just answered, so that
     // the leader does not think at once that it is down.
     progress.contact_at = now_;
+    // A removed node may have had the same id. Its late answers must not count, because they
+    // acknowledge entries that the new follower lacks.
     progress.loss_known_at = loss_known_at;
     leading_->followers.push_back(std::move(progress));
   }
@@ -267,23 +266,23 @@ void Raft::append_to_log(EntryType type, Bytes data) {
   log_.append(std::move(entry));
 }
 
-// Returns the timestamp for a new entry (its log time). A new leader starts from the timestamp of
-// the last entry in its log, and adds the time that has passed since its election. It only measures
-// a duration on its own clock, so the clocks of different nodes need not agree.
+// Returns the timestamp for a new entry (its log time).
 LogTime Raft::log_time_now() const {
+  // Add the time since the election to the last timestamp that the log had then. Only a duration is
+  // measured, so the clocks of different nodes need not agree.
   const auto elapsed = static_cast<uint64_t>((now_ - leading_->log_time_anchor).count());
   return std::max(log_.last_log_time(), leading_->log_time_base + elapsed);
 }
 
-// Queues a read. Before the read is answered, two things must happen (thesis §6.4):
-// - The state machine must apply everything that was committed when the read arrived. A new leader
-//   does not know yet what is committed, so it waits until its own first entry is applied.
-// - A quorum must confirm that this node still leads, unless the leader has a lease.
+// Queues a read until a quorum has confirmed that this node still leads (thesis §6.4). A leader
+// with a lease needs no confirmation.
 void Raft::on_read_request(const ReadRequest& request) {
   if (!is_leader()) {
     out_->reads_refused.push_back(request.context);
     return;
   }
+  // The read must see everything that is committed now. A new leader does not know yet what is
+  // committed, so the read also waits for the leader's own first entry.
   const LogIndex index = std::max(commit_index_, leading_->term_start_index);
   const bool by_lease = has_lease();
   const uint64_t round = by_lease ? leading_->read_round : leading_->begin_read_round();
@@ -315,19 +314,19 @@ void Raft::on_read_request(const ReadRequest& request) {
 bool Raft::has_lease() const {
   const EntryMark newest = log_.mark_at(commit_index_);
   if (newest.term != term() || leading_->lease_given_up) return false;
-  // Compute when this leader appended the newest committed entry. Entry timestamps (log_time) and
-  // this node's clock run at the same speed, but show different values. At the election, they
-  // showed log_time_base and log_time_anchor. Use this pair to convert the timestamp to clock time.
+  // Compute when this leader appended the newest committed entry, by its own clock. The entry's
+  // timestamp tells how long after the election that was.
   const uint64_t since_election = newest.log_time - leading_->log_time_base;
   const Time appended_at =
       leading_->log_time_anchor + Duration(static_cast<int64_t>(since_election));
   return now_ - appended_at < config_.lease / 2;
 }
 
-// While a leader has a lease, it may answer reads without asking a quorum. Returns the length of
-// this leader's lease, or the time left on an earlier leader's lease if that is longer. The leader
-// sends this duration to its followers. A follower that becomes leader waits this long before it
-// commits anything. Otherwise, an old leader could still answer reads with outdated values.
+// Returns the length of this leader's lease, or the time left on an earlier leader's lease if that
+// is longer.
+//
+// The leader sends this duration to its followers. If one of them is elected, it waits this long
+// before it commits. Otherwise, an old leader could answer reads with outdated values.
 Duration Raft::longest_lease() const {
   return leases_end_at_ > now_ ? std::max(config_.lease, leases_end_at_ - now_) : config_.lease;
 }
@@ -353,11 +352,8 @@ LogIndex Raft::read_index_for(NodeId from, Term its_term) const {
   return members().has_quorum({config_.id, from}) ? commit_index_ : LogIndex(0);
 }
 
-// Does the first checks on every answer from a follower. Returns the follower's Progress, or null
-// if the answer must be ignored.
-//
-// Any answer from the current term, even a refusal, proves that the follower still accepts this
-// leader. The function records this in the follower's Progress.
+// Checks an answer from a follower, and records the contact. Returns the follower's Progress, or
+// null if the answer must be ignored.
 Raft::Progress* Raft::find_contact(NodeId from, Term reply_term, uint64_t round, Time sent_at) {
   if (reply_term > term() && !is_in_reach(from, reply_term)) return nullptr;
   if (reply_term > term()) {
@@ -375,6 +371,8 @@ Raft::Progress* Raft::find_contact(NodeId from, Term reply_term, uint64_t round,
     note(NoteKind::impossible_reply, from, round);
     return nullptr;
   }
+  // Any answer from the current term, even a refusal, proves that the follower still accepts this
+  // leader.
   progress->contact_at = std::max(progress->contact_at, sent_at);
   progress->has_answered = true;
   progress->round_acknowledged = std::max(progress->round_acknowledged, round);
@@ -411,9 +409,9 @@ bool Raft::is_possible(const AppendReply& reply) const {
   return reply.match_index <= last && reply.conflict_index <= last && reply.prev_log_index <= last;
 }
 
-// A follower can lose entries, for example through disk damage, and its old acknowledgements are
-// then no longer true. Returns true if `reply` answers a message that was sent before the leader
-// learned of such a loss. The leader must ignore such a reply.
+// Returns true if `reply` answers a message that was sent before the leader learned that the
+// follower has lost entries. Such a reply must be ignored, because it may acknowledge the lost
+// entries.
 bool Raft::is_from_before_loss(Progress& progress, const AppendReply& reply) {
   if (reply.sent_at >= progress.loss_known_at) return false;
   note(NoteKind::reply_before_damage, progress.id);
@@ -438,6 +436,8 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
   progress.repair_index = LogIndex(0);
   if (reply.repair == 0) {
     note(NoteKind::follower_whole, progress.id);
+    // The follower counts towards a quorum again, so more entries may be committed now.
+    maybe_commit();
     return;
   }
   note(NoteKind::follower_damaged, progress.id);
@@ -454,16 +454,16 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
 }
 
 // Decides how far each follower with a damaged log must copy the leader's log (repair_index).
-//
-// The follower must get all committed entries back. So the decision waits until a quorum has
-// confirmed that this node still leads. Otherwise, a newer leader might have committed more.
 void Raft::confirm_repairs() {
   for (Progress& progress : leading_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
-    // A follower that has forgotten its vote could vote twice in an election that is still open. So
-    // wait until all other voters follow this leader: then none of them is still a candidate.
+    // The damage may also have erased the follower's vote, so it could vote twice in an open
+    // election. In that case, all other voters must confirm this leader, which proves that none of
+    // them is still a candidate.
     const uint64_t confirmed =
         progress.votes_lost ? round_confirmed_by_all_except(progress) : round_confirmed();
+    // Postpone the decision until this node is confirmed as the leader. A newer leader might have
+    // committed more entries, and the repair would miss them.
     if (progress.repair_round > confirmed) continue;
     progress.repair_index = progress.repair_asked;
     note(NoteKind::follower_repair_index, progress.id, progress.repair_index.value());
@@ -511,11 +511,11 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
          progress.match_index.value());
     return;
   }
+  // The last index at which the two logs may match. The search stops at base_index(), because the
+  // leader has deleted its entries up to there.
   LogIndex agree = log_.last_index_not_above(reply.conflict_index, reply.conflict_term);
-  // `agree` is the last index at which the two logs may match. The leader has deleted its entries
-  // up to base_index(), so it cannot search further back. If the logs differ even there, the
-  // follower needs the snapshot. In that case, move `agree` into the deleted part of the log:
-  // replicate_to() sends the snapshot whenever a follower needs a deleted entry.
+  // If the logs differ even at base_index(), the follower needs the snapshot. Step back into the
+  // deleted part of the log, which makes replicate_to() send the snapshot.
   if (agree == log_.base_index() && log_.term_at(agree) > reply.conflict_term) agree = agree - 1;
   progress.state = Progress::State::kProbe;
   progress.probe_outstanding = false;
@@ -543,12 +543,12 @@ bool Raft::forget_acknowledged(Progress& progress, const AppendReply& reply) {
   return true;
 }
 
-// Called when a follower has answered that its disk is full. Stops sending entries to this
-// follower, because the follower would refuse them again and again. The leader sends it only
-// heartbeats. The answers to these heartbeats say whether the follower has room again.
+// Stops sending entries to a follower whose disk is full, because it would keep refusing them.
 void Raft::wait_for_room(Progress& progress) {
   note(NoteKind::follower_full, progress.id, progress.next_index.value());
   progress.state = Progress::State::kProbe;
+  // With this flag set, the follower gets only heartbeats. Its answers will say when it has room
+  // again.
   progress.probe_outstanding = true;
   progress.inflight.clear();
 }
@@ -615,9 +615,10 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   }
   if (progress.state == Progress::State::kProbe) {
     // The leader is still searching for the last entry on which both logs agree. It sends one
-    // append with entries, and waits for the answer. Until then, it sends only empty heartbeats for
-    // the same log position. The follower may be down, so resending the entries could be a waste.
+    // append with entries, and waits for the answer.
     if (!progress.probe_outstanding || heartbeat_due) {
+      // While waiting, send only empty heartbeats. The follower may be down, so resending the
+      // entries could be a waste.
       send_append(progress, progress.next_index - 1, !progress.probe_outstanding);
       progress.probe_outstanding = true;
     }
@@ -636,26 +637,20 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   }
   if (progress.next_index > log_.last_index()) progress.entries_due_at = kNever;
   if (!heartbeat_due) return;
-  // Send a heartbeat. It has no entries, so the follower can answer without waiting for its disk.
-  //
-  // Normally, prev_log_index is the index of the last entry sent. If that entry was lost, the
-  // follower refuses the heartbeat, and the leader learns of the loss. But entries that were sent a
-  // moment ago may arrive after the heartbeat, which would cause a false alarm. So if such entries
-  // are under way, use the index of the last acknowledged entry instead.
+  // Entries that were sent a moment ago may arrive after the heartbeat. The heartbeat must not
+  // refer to them, or the follower would refuse it although nothing was lost.
   const bool fresh =
       !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
+  // Normally, the heartbeat refers to the last entry sent. If that entry was lost, the follower
+  // refuses the heartbeat, and the leader learns of the loss.
   const LogIndex known = fresh ? progress.match_index : progress.next_index - 1;
+  // The heartbeat has no entries, so the follower can answer without waiting for its disk.
   send_append(progress, std::max(known, log_.base_index()), /*with_entries=*/false);
 }
 
-// Returns true if the leader should wait a little before it sends new entries to this follower. The
-// leader waits only if it does not need the follower for a quorum. More entries collect meanwhile,
-// so the follower syncs its disk less often (see RaftConfig::deferral).
-//
-// The wait ends early in two cases:
-// - A heartbeat is due. Reads trigger heartbeats, so a client may be reading from this follower.
-//   The follower cannot answer until it has all committed entries.
-// - Leadership is being handed over.
+// Returns true if new entries for this follower should wait a little, so that it syncs its disk
+// less often. This applies only to followers that are not needed for a quorum (see
+// RaftConfig::deferral).
 bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
   if (!progress.deferred || progress.state != Progress::State::kPipeline ||
       progress.next_index > log_.last_index()) {
@@ -663,6 +658,8 @@ bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
     return false;
   }
   if (progress.entries_due_at == kNever) progress.entries_due_at = now_ + config_.deferral;
+  // A heartbeat ends the wait early, because a read may have triggered it. If the client reads from
+  // this follower, the follower needs all committed entries to answer.
   return now_ < progress.entries_due_at && !heartbeat_due && transfer_to() == kNoNode;
 }
 
@@ -691,9 +688,8 @@ void Raft::send_snapshot_piece(Progress& progress) {
   out_->snapshot_sends.push_back({progress.id, std::move(request)});
 }
 
-// Returns true if full disks prevent the group from committing new entries. This is the case if
-// some disk is full, and too few reachable voters with free space are left for a quorum. Followers
-// report a full disk in their answers.
+// Returns true if some disk is full, and the reachable voters with free space are too few for a
+// quorum.
 bool Raft::lacks_room() const {
   if (!is_leader()) return false;
   const auto is_full = [](const Progress& each) { return each.full; };
@@ -759,17 +755,12 @@ void Raft::maybe_commit() {
   choose_deferred();
 }
 
-// Chooses the followers that get new entries at once. The leader chooses only as many as it needs
-// for a quorum. In a group of three, one follower is normally enough. The others are marked as
-// `deferred`: they get the entries a little later and in larger batches, which saves disk syncs.
-//
-// A chosen follower stays chosen until it becomes slow or fails.
+// Chooses just enough followers for a quorum, and these get new entries at once. The others are
+// marked as `deferred`: they get the entries later and in larger batches, which saves disk syncs.
 void Raft::choose_deferred() {
   if (config_.deferral == Duration(0)) return;
-  // How many followers must get new entries immediately, while the others can get them later:
-  // - normally a quorum minus one, because the leader is part of the quorum;
-  // - a whole quorum, if the leader's own disk is lagging;
-  // - all followers while the voters are changing, because a commit then needs two quorums.
+  // The number of followers to choose. The leader counts towards the quorum itself, unless its disk
+  // is lagging. While the voters are changing, a commit needs two quorums, so no voter should wait.
   size_t wanted = members().is_changing()
                       ? leading_->followers.size()
                       : members().majority_count() - (durable_index_ >= commit_index_ ? 1 : 0);
@@ -779,6 +770,8 @@ void Raft::choose_deferred() {
     progress.deferred = wanted == 0 || !made_it;
     if (!progress.deferred) --wanted;
   };
+  // Start with the followers that are already chosen, so that they stay chosen until they become
+  // slow or fail.
   for (Progress& progress : leading_->followers) {
     if (!progress.deferred) choose(progress);
   }
@@ -814,15 +807,15 @@ std::vector<Raft::Follower> Raft::followers() const {
   return result;
 }
 
-// Reports to the caller of step() which waiting reads may now be answered. A read normally waits
-// until a quorum has confirmed that this node still leads. It need not wait while the leader has a
-// lease, during which no other leader can commit.
+// Reports to the caller of step() which waiting reads may now be answered.
 void Raft::confirm_reads() {
   // Like reads, repairs of damaged logs wait for confirmation that this node still leads.
   confirm_repairs();
   std::deque<Leadership::PendingRead>& reads = leading_->pending_reads;
   if (reads.empty()) return;
   const bool by_lease = has_lease();
+  // While this leader has a lease, no other leader can commit. So the reads need not wait for a
+  // quorum to confirm that this node still leads.
   const uint64_t confirmed = by_lease ? leading_->read_round : round_confirmed();
   uint64_t count = 0;
   while (!reads.empty() && reads.front().round <= confirmed) {
@@ -869,10 +862,10 @@ uint64_t Raft::round_confirmed_by_all_except(const Progress& progress) const {
   return round;
 }
 
-// Returns the last time at which a quorum is known to have followed this leader. If the leader
-// sends a message at time 10 and gets the answer at time 15, it knows only that the follower still
-// followed it at time 10. So the function uses the times of sending.
+// Returns the last time at which a quorum is known to have followed this leader.
 Time Raft::quorum_contact_at() const {
+  // contact_at is the time when the leader sent a message, not when the answer arrived. An answer
+  // proves only that the follower still followed this leader at the time of sending.
   return quorum_value(now_, now_ - config_.election_timeout_min,
                       [](const Progress& progress) { return progress.contact_at; });
 }

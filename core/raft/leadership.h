@@ -1,6 +1,5 @@
-// Leadership holds everything that a node remembers only while it leads. Raft creates this object
-// when the node is elected, and destroys it when the node steps down. So no data can be left over
-// from an earlier term as the leader.
+// Leadership holds everything that a node remembers only while it leads. Raft destroys this object
+// when the node steps down, so nothing is left over when it leads again.
 #pragma once
 
 #include <cstdint>
@@ -41,10 +40,9 @@ struct Leadership {
     std::deque<LogIndex> inflight;
     // When the leader last sent log entries to this follower. Used only in the state kPipeline.
     Time appended_at;
-    // The time at which match_index last increased. The leader uses this time to detect data loss.
-    // Suppose that the follower has acknowledged entry 7, but a refusal says that it lacks entry 7.
-    // If the refused append was sent after this time, the entry is really lost. Otherwise, the
-    // refusal may just be an old, delayed message.
+    // The time at which match_index last increased. It lets the leader tell whether a refusal is
+    // merely delayed, or shows that the follower has lost entries (see
+    // Raft::forget_acknowledged()).
     Time matched_at;
     // Used only in the state kPipeline: the time at which this state began. The follower may have
     // refused appends that were sent earlier. These refusals are out of date, so the leader ignores
@@ -83,9 +81,8 @@ struct Leadership {
     // The priority of the follower, according to its newest answer. If it is higher than the
     // leader's own priority, the leader hands leadership over.
     uint64_t priority = 0;
-    // 0 unless the follower's log is damaged and is being repaired. The follower gives each repair
-    // a new id, so that messages about different repairs are not confused. This field holds that
-    // id. During a repair, the follower does not count towards any quorum.
+    // While the follower repairs its damaged log: the id that distinguishes this repair from
+    // earlier ones. Otherwise 0. A follower under repair does not count towards any quorum.
     uint64_t repair = 0;
     // True if the follower's log is damaged, and the follower has also forgotten its term and its
     // vote.
@@ -94,10 +91,8 @@ struct Leadership {
     // ignores answers to messages that it sent before this time, because these answers may
     // acknowledge the lost entries.
     Time loss_known_at = Time::min();
-    // If the follower's log is damaged, the leader tells it how many entries to fetch again. But
-    // first, the leader checks that it still leads, by sending a numbered round of heartbeats (see
-    // read_round). This field holds that number. The check passes when a quorum has answered. If
-    // votes_lost is true, all other voters must answer.
+    // The round of heartbeats (see read_round) that must confirm that this node still leads, before
+    // it tells a follower with a damaged log how many entries to fetch again.
     uint64_t repair_round = 0;
     // The value that the leader plans to use for repair_index (below). The leader first checks that
     // it still leads. Otherwise, a newer leader might have committed entries beyond this index, and
@@ -147,10 +142,10 @@ struct Leadership {
   // commits. The value is Time::min() if there is no need to wait.
   Time commits_from = Time::min();
 
-  // Before a leader answers a read, it must check that no other leader has replaced it (thesis
-  // §6.4). So it sends a heartbeat to every follower, and waits for a quorum to answer. These
-  // rounds of heartbeats are numbered, and this is the newest number. Followers copy the number
-  // into their answers, so the leader knows which round they have answered.
+  // The number of the newest round of heartbeats. Followers copy the number into their answers.
+  //
+  // Before the leader answers a read, it begins a new round and waits for a quorum to answer it.
+  // This proves that no other leader has replaced it (thesis §6.4).
   uint64_t read_round = 0;
   // True if the leader has just begun a new round of heartbeats (see read_round) to check that it
   // still leads. The leader must then send a heartbeat to every follower at once.
@@ -164,10 +159,8 @@ struct Leadership {
   Time transfer_until;
   // True once the leader has asked the chosen follower (`transfer_to`) to start an election.
   bool transfer_sent = false;
-  // True once the leader has asked a follower to take over. Normally, a new leader commits nothing
-  // until the old leader's lease (its right to answer reads without a quorum) has ended. After a
-  // transfer, the new leader does not wait, so this leader must stop using its lease. The flag
-  // stays true if the transfer is cancelled, because the request may still reach the follower.
+  // True once the leader has asked a follower to take over. The new leader will commit without
+  // waiting for this leader's lease to end, so this leader must stop using the lease.
   bool lease_given_up = false;
 
   // The leader computes the timestamps of new entries from these two values. log_time_base is the

@@ -108,11 +108,11 @@ class Log {
     last_index_ = base.index;
   }
 
-  // Searches backwards from the index `limit` for an entry whose term is at most `term`, and
-  // returns its index. If there is none, returns min(base_index(), limit).
+  // Returns the highest index up to `limit` whose entry has a term of at most `term`. If there is
+  // none, returns min(base_index(), limit).
   //
-  // The leader and a follower use this to find where their logs agree. It lets them skip a whole
-  // term of conflicting entries in one round trip (thesis §3.5).
+  // This lets a leader and a follower skip a whole term of conflicting entries in one round trip
+  // (thesis §3.5).
   LogIndex last_index_not_above(LogIndex limit, Term term) const {
     LogIndex high = limit < last_index() ? limit : last_index();
     // Terms never decrease within a log, so a binary search is possible. A linear search would be

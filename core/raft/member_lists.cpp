@@ -28,14 +28,14 @@ void MemberLists::set_own(MemberList list) {
 }
 
 void MemberLists::add_report(NodeId from, MemberList list) {
+  // Ignore reports from non-members, so that strangers cannot fill the memory.
   if (!may_report(from)) return;
   if (list.members.size() > kReportedMax) list.members.resize(kReportedMax);
   reports_[from] = std::move(list);
 }
 
-// Nodes tell each other who the members are. Returns true if this node accepts such a report from
-// the node `from`. The sender must be a member itself, according to this node's log or to the list
-// of members in this node's data directory.
+// Returns true if this node accepts a list of members from the node `from`. The sender must be a
+// member itself, according to this node's log or the backup list in its data directory.
 bool MemberLists::may_report(NodeId from) const {
   if (from == kNoNode || find_in(own_, from) != nullptr) return true;
   const auto stored = reports_.find(kNoNode);

@@ -45,17 +45,15 @@ class MemberLists {
   // The list from the node's own log.
   const MemberList& own() const { return own_; }
   void set_own(MemberList list);
-  // Stores the list of members that the node `from` has reported, in place of its previous report.
-  // If `from` is not a member itself, the report is ignored, so that strangers cannot fill the
-  // memory.
+  // Stores the list of members that the node `from` has reported, replacing its previous report.
+  // Does nothing if `from` is not a member.
   //
-  // If `from` is kNoNode, `list` is not from another node: it is the backup that this node keeps in
-  // its own data directory. The backup tells this node who the members are if its log is lost.
+  // Pass kNoNode for the backup list from this node's own data directory. The backup tells this
+  // node who the members are if its log is lost.
   void add_report(NodeId from, MemberList list);
 
-  // Looks up the node `id` in every list of members that this node knows, and returns all matches.
-  // The match from this node's own list comes first. The rest come from lists that other nodes have
-  // reported, if these lists are newer. The pointers are valid until a list changes.
+  // Returns every match for the node `id`: first from this node's own list, then from reported
+  // lists that are newer. The pointers are valid until a list changes.
   std::vector<const Member*> find(NodeId id) const;
   // Returns true if the node `id` with the data directory `directory_id` is a member, according to
   // this node's own list or to a newer list that another node has reported.

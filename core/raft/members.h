@@ -26,11 +26,10 @@ struct Member {
   // False: this member is a learner. It receives the log, but does not vote, and does not count
   // towards a quorum.
   bool votes = true;
-  // The id of the member's data directory (see Identity::directory_id). If the member comes back
-  // with a different directory, it has lost its log and its vote, so the other nodes refuse it.
+  // The id of the member's data directory (see Identity::directory_id). A member that returns with
+  // another directory has lost its log and its vote, so its peers refuse it.
   //
-  // For a founding member of the group, this field is 0. The other nodes learn such a member's
-  // directory id when they first connect to it.
+  // 0 for a founding member, whose peers learn the id when they first connect to it.
   uint64_t directory_id = 0;
   // The address of the member, as HOST:PORT. If it is empty, the other nodes look up the member's
   // address in their configuration. Raft does not use the address.
@@ -91,23 +90,20 @@ class Members {
   // new voters are included.
   bool is_voter(NodeId id) const { return votes_in(members_, id) || votes_in(previous_, id); }
 
-  // Returns what the leader must write into its log to begin changing the members to `next`. If
-  // only learners change, this one entry is enough. If the voters change, the leader must later end
-  // the change with a second entry (see without_previous()).
+  // Returns what the leader must write into its log to change the members to `next`. If the voters
+  // change, a second entry must follow later (see without_previous()).
   // REQUIRES: members_error(next) is empty, !is_changing().
   Members change_to(std::vector<Member> next) const;
   // During a change of the voters, this object holds both the old and the new members. Returns a
   // copy with only the new members. The leader writes this copy into the log to end the change.
   Members without_previous() const { return Members(members_); }
 
-  // Returns true if this list of members may come directly after the list `before` in the log. For
-  // example, the voters cannot change in a single step. A correct leader always writes two entries:
-  // the first lists both the old and the new members, and the second only the new ones.
+  // Returns true if a correct leader could write this list of members as the next one after
+  // `before`. For example, a correct leader never changes the voters in a single step.
   bool can_follow(const Members& before) const;
 
-  // Returns the largest value that a quorum of the voters has reached. get(id) returns the value of
-  // one voter, such as its last durable log index. For example, if three voters have the values 9,
-  // 7 and 4, the result is 7.
+  // Returns the largest value that a quorum has reached, where get(id) is the value of one voter.
+  // For example, if three voters have the log indexes 9, 7 and 4, the result is 7.
   // REQUIRES: there is at least one voter.
   template <class Value, class Get>
   Value quorum_value(const Get& get) const {

@@ -5,19 +5,13 @@
 namespace tally {
 namespace {
 
-// If most nodes are lost for good, a surviving node can form a new group. It then skips this many
-// terms, because the lost nodes may have reached later terms than it has seen. If it reused such a
-// term, two different entries could have the same index and term, and Raft could not tell them
-// apart.
+// A new group skips this many terms, because the lost nodes may have reached later terms than the
+// survivor. Reusing such a term could give two different entries the same index and term.
 constexpr uint64_t kSkippedTerms = 1000;
 
 }  // namespace
 
 // Creates the log entries that make `self` the only member of the group.
-//
-// A change of the voters always takes two entries: one begins it, and one ends it (see
-// core/raft/members.h). This function must follow that rule too, or nodes that join later would
-// refuse the entries. If an earlier change is unfinished, an extra entry ends it first.
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,
                         const Member& self) {
   NewGroup group{.hard_state = {term + kSkippedTerms, self.id}, .entries = {}};
@@ -30,7 +24,10 @@ NewGroup form_new_group(Term term, const EntryMark& last, const Members& members
                              .type = EntryType::kMembers,
                              .data = Bytes(now.encode())});
   };
+  // If an earlier change of the voters is unfinished, end it first.
   if (now.is_changing()) append(now.without_previous());
+  // Like any change of the voters, this one takes two entries (see core/raft/members.h). Otherwise,
+  // nodes that join later would refuse it.
   append(now.change_to({self}));
   if (now.is_changing()) append(now.without_previous());
   return group;

@@ -1,6 +1,5 @@
-// If most nodes of a group are lost for good, one of the remaining nodes can form a new group with
-// itself as the only member. form_new_group() creates the log entries for this change. `tallyctl
-// unsafe-recover` adds them to the node's log while the node is stopped.
+// If most nodes of a group are lost for good, a surviving node can form a new group with itself as
+// the only member. `tallyctl unsafe-recover` does this while the node is stopped.
 #pragma once
 
 #include <vector>
@@ -17,9 +16,8 @@ struct NewGroup {
   std::vector<Entry> entries;
 };
 
-// Returns the data that the node `self` must write to its log to become the only member of its
-// group. The other arguments are the node's current term, its last log entry, and the members
-// according to its log.
+// Returns what the node `self` must write to its log to become the only member of its group. The
+// other arguments are its current term, its last entry, and the members in its log.
 // REQUIRES: `members` contains this node and at least one other node.
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,
                         const Member& self);

@@ -10,15 +10,13 @@
 namespace tally {
 namespace {
 
-// A message may raise this node's term by at most kTermStepMax. A message that would raise it
-// further is ignored. As an exception, one message per election timeout may raise the term by up to
-// kTermLeapMax. Without these limits, a forged message could set the largest possible term, after
-// which there could be no more elections.
+// A message may normally raise this node's term by at most this much. Otherwise, a forged message
+// could use up all terms, and there could be no more elections.
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
+// As an exception, one message per election timeout may raise the term by up to this much.
 constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
-// After a leader has stepped down because its disk is slow, it should not lead again for this many
-// election timeouts. During this time, it reports the lowest priority (see RaftConfig::priority),
-// so that the next leader does not hand leadership straight back to it.
+// A leader that steps down because of a slow disk reports the lowest priority for this many
+// election timeouts. This keeps the next leader from handing leadership straight back.
 constexpr int kUnfitTimeouts = 60;
 
 }  // namespace
@@ -150,15 +148,14 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
       on_peer_gone(gone->node);
     }
   }
+  // If a leader's clock has jumped far forward, or its process was paused, it steps down here: its
+  // followers seem to have been silent for too long.
   on_time();
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);
   }
-  // Handle proposals after on_time(), so that a large clock jump does not make client sessions
-  // expire early. Sessions expire by the timestamps of log entries. If the leader's clock jumps far
-  // forward (or its process was paused), its followers seem to have been silent for a long time. So
-  // on_time() makes the leader step down before it can give a proposal a timestamp far in the
-  // future.
+  // Handle proposals after on_time(). Otherwise, a clock jump could give an entry a timestamp far
+  // in the future, which would make client sessions expire early.
   for (Input& input : inputs) {
     if (auto* propose = std::get_if<Propose>(&input)) on_propose(*propose);
   }
@@ -361,14 +358,13 @@ void Raft::forget_members_after(LogIndex last) {
   while (members_at_.back().index > last) members_at_.pop_back();
 }
 
-// Records that a leader may answer reads without asking a quorum until `lease` has passed. If this
-// node is elected meanwhile, it commits nothing until then. Otherwise, the old leader could answer
-// reads with outdated values.
-//
-// `lease` comes from a message, which may be forged. So it is capped at one election timeout, the
-// longest that a real lease can last.
+// Records that a leader may hold a lease for the duration `lease`. If this node is elected
+// meanwhile, it commits nothing until the lease ends, so that the old leader cannot return outdated
+// values.
 void Raft::expect_lease(Duration lease) {
   if (lease <= Duration(0)) return;
+  // `lease` may come from a forged message. So cap it at one election timeout, the longest that a
+  // real lease can last.
   leases_end_at_ = std::max(leases_end_at_, now_ + std::min(lease, config_.election_timeout_min));
 }
 
@@ -436,8 +432,7 @@ void Raft::send(NodeId to, Message&& message) {
   envelope.message = std::move(message);
 }
 
-// Sends `message` as soon as the current term and vote are durable. This is for messages that
-// reveal the term or the vote to other nodes.
+// Sends a message that reveals the term or the vote, as soon as both are durable.
 // REQUIRES: the message does not acknowledge any entry, because this function does not wait for
 // entries to become durable.
 void Raft::send_durable(NodeId to, Message&& message) {

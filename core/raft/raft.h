@@ -63,10 +63,8 @@ struct RaftConfig {
   // The voters with which the group was founded. The node uses this list until its log or snapshot
   // contains a newer one. For a node that joins the group later, the list is empty.
   std::vector<NodeId> voters;
-  // The id of this node's data directory (see Member::directory_id), or 0 if it is not known. A
-  // node that replaces a lost node can have the same node id, but has a different directory id. Old
-  // log entries may still list the lost node as a voter. The new node compares the directory ids,
-  // so that it does not mistake itself for that voter and start an election.
+  // The id of this node's data directory (see Member::directory_id), or 0 if it is not known. It
+  // keeps this node from mistaking itself for a lost voter that had the same node id.
   uint64_t directory_id = 0;
   // Each election timeout is a random time from election_timeout_min to twice that. A node with a
   // full disk waits 2 * election_timeout_min longer, so that nodes with free disk space are elected
@@ -89,10 +87,10 @@ struct RaftConfig {
   uint64_t append_bytes_max = 256 << 10;
   // The leader sends at most this many append messages to a follower before it waits for an answer.
   uint64_t inflight_append_count_max = 16;
-  // A commit needs only a quorum, for example the leader and one of its two followers. The leader
-  // may hold back new entries from the remaining followers for this long. They then get many
-  // entries together, and sync their disks less often. The drawback: if a follower in the quorum
-  // fails or becomes slow, a commit can be delayed by this time.
+  // How long the leader may hold back new entries from followers that it does not need for a
+  // quorum. These followers then get larger batches, and sync their disks less often.
+  //
+  // The drawback: if a needed follower fails or becomes slow, a commit can be delayed by this time.
   //
   // 0: no delay. Must not be above heartbeat_interval.
   Duration deferral = Duration(0);
@@ -139,10 +137,8 @@ struct Propose {
 struct ReadRequest {
   uint64_t context;
 };
-// Tells Raft on a follower that the entry with this index and term is committed. The caller has
-// learned this from the leader's answer to a ReadIndexRequest, which names a committed entry. The
-// follower can then apply the entry and answer the waiting reads at once, instead of waiting for
-// the next append.
+// Tells a follower that this entry is committed, according to the leader's answer to a
+// ReadIndexRequest. The follower can then answer its reads without waiting for the next append.
 struct Committed {
   LogIndex index;
   Term term;
@@ -152,12 +148,12 @@ struct Committed {
 struct Synced {
   uint64_t persist_number;
 };
-// Reports that this node's own new snapshot is durable now. The storage no longer needs the log
-// entries up to and including `base`, so Raft removes them from its log, too. The snapshot may
-// cover more entries than are removed: it ends at id.last.index.
+// Reports that this node's own new snapshot is durable now.
 // REQUIRES: base <= id.last.index <= commit_index(), base <= durable_index().
 struct SnapshotSaved {
   SnapshotId id;
+  // The storage no longer needs the entries up to and including this index, so Raft removes them
+  // too. The snapshot may cover more entries: it ends at id.last.index.
   LogIndex base;
 };
 // Tells Raft that a snapshot from the leader is now durable on this node. The node has also loaded
@@ -173,17 +169,13 @@ struct SnapshotInstalled {
 struct StorageFull {
   bool full;
 };
-// Asks this leader to hand leadership over to the follower `to` (thesis §3.10). If `to` is kNoNode,
-// the leader chooses a follower itself.
+// Asks this leader to hand leadership over to a follower (thesis §3.10). Ignored if this node does
+// not lead, or if another transfer is under way.
 //
-// During the transfer, the leader refuses proposals. It cancels the transfer after
-// election_timeout_min.
-//
-// The request is ignored in these cases:
-// - This node does not lead.
-// - The log of `to` is damaged, or `to` is not a voter.
-// - Another transfer is already under way.
+// During the transfer, the leader refuses proposals. It gives up after election_timeout_min.
 struct Transfer {
+  // The next leader, or kNoNode to let the leader choose. The request is ignored if `to` is not a
+  // voter, or has a damaged log.
   NodeId to;
 };
 // Reports that the process of the node `node` has ended: all connections to and from it are broken,
@@ -254,9 +246,8 @@ struct Output {
   // over. They will never enter the log. Each is identified by the number in Propose::context.
   std::vector<uint64_t> refused;
 
-  // A read that the caller may answer, because this node has confirmed that it was still the leader
-  // after the read arrived. The node has either heard from a quorum, or holds a lease: a period in
-  // which no other leader can commit anything.
+  // A read that the caller may answer. A quorum or a lease has confirmed that this node was still
+  // the leader after the read arrived.
   struct ReadReady {
     uint64_t context;
     // The read may be answered as soon as the state machine has applied the log up to this index.
@@ -327,14 +318,11 @@ class Raft {
   Raft(const RaftConfig& config, HardState hard_state, Log log, std::optional<SnapshotId> snapshot,
        Time now, uint64_t repair = 0, const Members& members = {});
 
-  // Processes everything that has happened since the last step, in this order:
-  // 1. all `inputs` except for proposals and changes of the members,
-  // 2. everything that is due at the time `now`, such as heartbeats and timeouts,
-  // 3. changes of the members,
-  // 4. proposals.
+  // Processes `inputs`, and everything that is due at the time `now`, such as heartbeats and
+  // timeouts. Changes of the members are handled after that, and proposals last.
   //
-  // The `inputs` are moved from, so do not use them afterwards. `out` is cleared first, so the same
-  // object can be used for every step.
+  // The `inputs` are moved from, so do not use them afterwards. `out` is cleared first, so it can
+  // be reused for every step.
   // REQUIRES: `now` is not before the time of the previous step.
   void step(Time now, std::span<Input> inputs, Output& out);
 
@@ -401,13 +389,11 @@ class Raft {
   // Returns true if this node is repairing its damaged log, and has lost its term and its vote in
   // the damage.
   bool votes_lost() const { return is_repairing() && hard_state_.voted_for == kForgottenVote; }
-  // If this node's log is damaged, the node fetches the lost entries from the leader. Returns the
-  // last index that it must fetch and store. Returns 0 if the log is not damaged, or if the leader
-  // has not chosen this index yet.
+  // Returns the index up to which this node must restore its damaged log. Returns 0 if the log is
+  // not damaged, or if the leader has not chosen the index yet.
   LogIndex repair_index() const { return is_repairing() ? repair_index_ : LogIndex(0); }
-  // Returns true if this node leads, but no quorum can store new entries, because too many voters
-  // have a full disk. A command that is proposed now would have to wait for free space. Reads still
-  // work. So do no-op entries, because the storage reserves space for them.
+  // Returns true if this node leads, but new commands must wait because too many voters have a full
+  // disk. Reads still work, and so do no-op entries, for which the storage reserves space.
   bool lacks_room() const;
   // A shortcut that lets the follower `from` answer a read without waiting for a round of
   // heartbeats. Returns the index up to which the follower must first apply the log. Returns 0 if
@@ -576,12 +562,9 @@ class Raft {
   uint64_t round_confirmed_by_all_except(const Progress& progress) const;
   Time quorum_contact_at() const;
   LogTime log_time_now() const;
-  // Returns the highest value, such as a log index, that a quorum has reached. For example, if
-  // three voters have the log indexes 9, 7 and 4, the result is 7.
-  //
-  // `own` is the leader's value, and get(progress) returns a follower's value. A follower with a
-  // damaged log must not help to form a quorum. So its value is replaced by `least`, which must be
-  // the lowest possible value, such as the index 0.
+  // Returns the highest value, such as a log index, that a quorum has reached. `own` is the
+  // leader's value, and get(progress) returns a follower's value.
+  // REQUIRES: `least` is the lowest possible value, such as the index 0.
   template <class Value, class Get>
   Value quorum_value(Value own, Value least, Get get) const;
 
@@ -625,11 +608,10 @@ class Raft {
   // straight back to it.
   Time unfit_until_ = Time::min();
 
-  // Collects what the current call of step() needs to have written to disk. finish_step() passes
-  // this to the caller in Output::persist.
+  // Collects what the current step must write to disk (see Output::persist).
   //
-  // The initial value makes the first step write the term and the vote again. The values that were
-  // read at start-up may have come from the operating system's cache, and may not be durable yet.
+  // The first step rewrites the term and the vote. At start-up, they may have been read from the
+  // operating system's cache, so they may not be durable yet.
   Output::Persist persist_owed_{.hard_state = true};
   // The number of the newest persist request (see Output::persist).
   uint64_t persist_number_ = 0;
@@ -649,10 +631,8 @@ class Raft {
   // leader has sent it.
   LogIndex repair_index_;
 
-  // If this node becomes the leader, it must not commit anything before this time. Until then, an
-  // earlier leader may still answer reads without asking other nodes (see RaftConfig::lease). If
-  // this node committed sooner, those reads could return outdated values. Time::min() means that
-  // there is no need to wait.
+  // The time until which an earlier leader may hold a lease, or Time::min(). If this node is
+  // elected, it must not commit before then, or that leader's reads could return outdated values.
   Time leases_end_at_ = Time::min();
 
   // ---- State of a follower
@@ -662,9 +642,8 @@ class Raft {
   // True if this follower owes the leader an acknowledgement for entries that it has received. It
   // sends the acknowledgement as soon as these entries are durable.
   bool acknowledge_owed_ = false;
-  // The heartbeat round number and the send time of the newest AppendRequest that this follower has
-  // not acknowledged yet. The follower will copy both into its acknowledgement, so that the leader
-  // knows which request is being answered. Used only if acknowledge_owed_ is true.
+  // If acknowledge_owed_ is true: `round` and `sent_at` of the newest unacknowledged AppendRequest.
+  // The acknowledgement will repeat both, so that the leader knows which request it answers.
   uint64_t owed_round_ = 0;
   Time owed_sent_at_;
   // A leader that this node ignores until the time distrusted_until_, because that leader has sent

@@ -17,20 +17,19 @@ namespace {
 
 // When the reply to a query has this many bytes, no more records are added to it.
 constexpr size_t kReplyBytes = size_t{32} << 10;
-// The limit on the work for one request, in cost points. For example, examining a record costs at
-// least kRecordCost points. The limit is reached after about 8,000 records, or a few milliseconds.
+// The limit on the work for one request, in cost points. It allows about 8,000 records to be
+// examined, which takes a few milliseconds. A command that needs more is refused.
 //
-// A command that needs more work is refused. All nodes must refuse the same commands, so a new
-// release cannot simply change the limit or the costs.
+// All nodes must refuse the same commands, so a new release cannot simply change the limit or the
+// costs.
 constexpr uint64_t kCostMax = uint64_t{2} << 20;
+// The basic cost of examining one record.
 constexpr uint64_t kRecordCost = 200;
-// Checking a record against one search condition, such as "env=prod", costs this many points, plus
-// one per byte of the record's labels. A request stops when it has spent kCostMax points. So a
-// request with hundreds of conditions examines fewer records, and cannot keep a node busy for long.
+// The cost of checking a record against one condition, such as "env=prod". Each byte of the
+// record's labels adds one point.
 constexpr uint64_t kRequirementCost = 20;
-// Adding or removing one label of a record, such as "env=prod", costs this many points. The cost is
-// high because the search index must be updated, too. Even so, a command that spends all of its
-// kCostMax points on labels can run for 100 ms.
+// The cost of adding or removing one label. It is high because the search index must be updated,
+// too. Even so, a command that spends all its points on labels can run for 100 ms.
 constexpr uint64_t kChangedLabelCost = 100;
 // Limits the work of searching the index of labels. For example, to find the records that match
 // "cpu>4", a request compares each stored value of the label "cpu" with 4. After this many values,
@@ -174,11 +173,11 @@ std::string Records::plan(const RecordRequest& request, std::vector<Change>& cha
 }
 
 // Applies `change` to its record, and gives the record the version `version`. Also updates the
-// index of labels and the hash of all records. If a snapshot is being taken, first saves the old
-// record, because the snapshot must not include the change.
+// index of labels and the hash of all records.
 void Records::store(Change&& change, uint64_t version) {
   const std::string table(table_in(change.key));
   auto found = records_.find(change.key);
+  // A snapshot that is being taken must not include the change, so save the old record first.
   if (capture_ != nullptr) {
     capture_->keep(change.key, found == records_.end() ? nullptr : &found->second);
   }
@@ -246,6 +245,8 @@ Records::Found Records::find(const RecordRequest& request) const {
       found.last = last;
       return false;
     }
+    // Charge for each condition, so that a request with hundreds of conditions cannot keep a node
+    // busy for long.
     cost += kRecordCost +
             (kRequirementCost + record.labels.size()) * request.selector.requirements().size();
     last = key;
@@ -295,9 +296,8 @@ Records::Found Records::find(const RecordRequest& request) const {
   return found;
 }
 
-// Uses the index to narrow down the records that a request must examine. For the condition "env in
-// (prod, qa)", returns two subsets: the records with env=prod, and those with env=qa. If the
-// request has several conditions, the function uses the one that matches the fewest records.
+// Uses the index to narrow down the records that a request must examine. For "env in (prod, qa)",
+// returns two subsets: the records with env=prod, and those with env=qa.
 //
 // Returns nullopt if the index does not help, as for "env!=prod".
 std::optional<std::vector<const Records::Subset*>> Records::find_in_index(
@@ -326,6 +326,7 @@ std::optional<std::vector<const Records::Subset*>> Records::find_in_index(
     }
     size_t count = 0;
     for (const Subset* subset : subsets) count += subset->size();
+    // If the request has several conditions, use the one that matches the fewest records.
     if (best && best_count <= count) continue;
     best = std::move(subsets);
     best_count = count;

@@ -1,10 +1,8 @@
-// Labels, and selectors that choose records by their labels. Both are defined as in Kubernetes, so
-// a selector such as "env in (prod, qa), tier notin (db), !canary, cpu>4" has the same meaning here
-// as in `kubectl get --selector`.
+// Labels, and selectors that choose records by their labels. A selector such as "env in (prod, qa),
+// tier notin (db), !canary, cpu>4" means the same as in Kubernetes (`kubectl get --selector`).
 //
-// The labels of a record are stored as one text, sorted by their keys. Each label begins with a
-// space: " env=prod tier=db". Keys and values contain neither spaces nor '='. So to find a label,
-// it is enough to search the text for " env=".
+// The labels of a record are stored as one text, sorted by key, with a space before each label:
+// " env=prod tier=db".
 #pragma once
 
 #include <cstdint>
@@ -33,8 +31,8 @@ class Selector {
   // `env` must be "prod", and there must be no label `canary`. A record is selected only if it
   // meets all conditions.
   struct Requirement {
-    // The text to search for in a record's labels, such as " env=" for the label key "env". The
-    // space and the '=' ensure that a longer key, such as "myenv", does not match.
+    // The text to search for in a record's labels, such as " env=" for the key "env". Keys and
+    // values contain neither spaces nor '=', so nothing else can match, not even the key "myenv".
     std::string label;
     Operator op = Operator::kExists;
     // Used only by kIn and kNotIn: the listed values, sorted. The operators = and == are stored as

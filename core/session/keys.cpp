@@ -38,6 +38,8 @@ void Keys::set_time(LogTime now) {
   while (!deadlines_.empty() && deadlines_.front().at < now_) {
     std::pop_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
     const auto key = keys_.find(deadlines_.back().key);
+    // If a new command has reused the expired key, the key now has a later removal time. The old
+    // deadline is then ignored.
     if (key != keys_.end() && key->second.forgotten_at < now_) remove(key);
     deadlines_.pop_back();
   }
@@ -62,6 +64,9 @@ bool Keys::has_room_for(const LogCommand& request) const {
   const auto count = share_counts_.find({request.origin, request.command.empty()});
   const uint64_t held = count == share_counts_.end() ? 0 : count->second;
   const uint64_t free_count = request.key_count_max - keys_.size();
+  // One client must not be able to fill the table, so each IP address may take at most half of the
+  // room that the others have left. Of 1,000 keys, the first address can take 500, the second 250,
+  // and so on.
   return held < std::min(free_count, request.origin_key_count_max);
 }
 
@@ -96,6 +101,7 @@ void Keys::execute(const LogCommand& request, LogIndex index, StateMachine& mach
 
 void Keys::add(const Bits128& id, Key&& key) {
   hash_sum_ += hash_of(id, key);
+  // The address 0 has no quota, so its keys are not counted.
   if (key.origin != Origin(0)) ++share_counts_[share_of(key)];
   deadlines_.push_back({.at = key.forgotten_at, .key = id});
   std::push_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());

@@ -46,11 +46,7 @@ class Keys {
   void execute(const LogCommand& request, LogIndex index, StateMachine& machine, Answer& answer);
 
   // Returns true if the idempotency key of `request` is already in this table, or if there is room
-  // for it.
-  //
-  // One client must not be able to fill the table. So each IP address may take at most half of the
-  // room that the others have left. In a table for 1,000 keys, the first address can take 500, the
-  // second 250, and so on.
+  // for it both in the table and in the quota of the client's IP address.
   bool has_room_for(const LogCommand& request) const;
 
   size_t size() const { return keys_.size(); }
@@ -69,9 +65,9 @@ class Keys {
     // When this idempotency key expires, measured by the timestamps in the log. A command that
     // arrives later with the same key is treated as a new command, and is executed.
     LogTime expires_at;
-    // The log time at which this idempotency key is removed from the table. Between expires_at and
-    // this time, a client that asks about its command is told "expired". After this time, no trace
-    // of the command is left, so the client is told "never applied" even if it was applied.
+    // When this key is removed from the table, some time after it expires. Until then, a client
+    // that asks about its command is told "expired". Afterwards, it is told "never applied", even
+    // if the command was applied.
     LogTime forgotten_at;
     // The IP address of the client that first used this idempotency key.
     Origin origin;
@@ -104,13 +100,9 @@ class Keys {
 
   LogTime now_;
   Capture::Map keys_;
-  // How many idempotency keys each client IP address has in the table, so that its quota can be
-  // enforced. Keys of commands and keys of questions about a result are counted separately (see
-  // Share). Counts of zero are left out. The address 0 has no quota, so its keys are not counted.
+  // How many keys in the table count against each quota. Unused quotas have no entry.
   std::map<Share, uint64_t> share_counts_;
-  // A min-heap that says when to remove each idempotency key from the table (Key::forgotten_at). If
-  // a new command uses an expired key before its removal, the key gets a new removal time. The old
-  // time stays in the heap, but is ignored.
+  // A min-heap that says when to remove each key from the table (Key::forgotten_at).
   std::vector<Deadline> deadlines_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all keys
   // Lets a snapshot read the idempotency keys as they were at the start of the snapshot. Before you

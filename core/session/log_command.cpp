@@ -17,6 +17,8 @@ SessionId read_session(PackedReader& reader) {
 }  // namespace
 
 LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits) {
+  // The limits that a command needs are copied into it, so that all nodes apply it with the same
+  // limits.
   LogCommand command;
   if (const auto* execute = std::get_if<ExecuteRequest>(&request.operation)) {
     command.kind = LogCommand::Kind::kExecute;
@@ -32,10 +34,8 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
     command.origin = once->origin;
     command.origin_key_count_max = limits.origin_key_count_max;
     if (once->command.empty()) {
-      // The client sends no command, and only asks: "was my earlier command executed?" Such
-      // questions have their own quota of idempotency keys per client address. A small quota is
-      // enough, because a question stores a key only in the rare case that the answer is no. (The
-      // nodes then need the key to refuse the command if it still arrives.)
+      // The client only asks whether its earlier command was executed. A small quota is enough for
+      // such questions: they rarely store a key, only when the answer is no (see Keys::Share).
       command.origin_key_count_max = limits.origin_key_count_max / 20 + 1;
     } else {
       command.key_count_max = usable_keys(limits.key_count_max);

@@ -1,9 +1,6 @@
-// LogCommand: a client's command as it is stored in the log. A log entry of type kCommand contains
-// one or more LogCommands. core/README.md describes their bytes.
-//
-// Most LogCommands wrap a command for the state machine (core/state_machine.h), and add either a
-// sequence number or an idempotency key. This lets the nodes recognise a command that the client
-// has sent twice, and execute it only once.
+// LogCommand: a client's command as it is stored in the log. Most LogCommands consist of a command
+// for the state machine (core/state_machine.h) and a sequence number or idempotency key, by which
+// the nodes recognise a repeated command.
 #pragma once
 
 #include <cstdint>
@@ -23,6 +20,7 @@ constexpr LogTime later(LogTime time, uint64_t duration_ns) {
   return LogTime(sum < duration_ns ? std::numeric_limits<uint64_t>::max() : sum);
 }
 
+// A log entry of type kCommand contains one or more of these. core/README.md describes their bytes.
 struct LogCommand {
   // These numbers are stored on disk and sent to other nodes, so never give an old number a new
   // meaning.
@@ -80,8 +78,7 @@ struct LogCommand {
   std::string_view command = {};
 };
 
-// Converts a client's request into the command that is written to the log. Some of the `limits` are
-// copied into the command, so that all nodes apply it with the same limits. The result points into
+// Converts a client's request into the command that is written to the log. The result points into
 // `request`, so `request` must outlive it.
 // REQUIRES: !is_read(request), limits.session_timeout >= 0.
 LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits);
@@ -92,9 +89,8 @@ void append_log_command(const LogCommand& command, std::string& data);
 // Parses the first LogCommand in `data` into `command`, and advances `data` past it. Returns false
 // if the bytes are not valid.
 //
-// The string_view `command.command` points into the parsed bytes, so they must outlive it. For
-// kOpenSession and kCloseSession, this string_view is set to empty. Any other field that the parsed
-// kind does not use keeps its old value.
+// Fields that the parsed kind does not use keep their old values, except that `command.command` is
+// cleared. That field points into the parsed bytes, so they must outlive it.
 bool read_log_command(std::string_view& data, LogCommand& command);
 
 }  // namespace tally

@@ -25,6 +25,8 @@ void Remembered::execute(LogTime now, std::string_view command, LogIndex index,
 }
 
 void Remembered::repeat(std::string_view command, Answer& out) const {
+  // An empty command only asks for the result. If the stored answer is kNeverApplied, there is no
+  // first command to compare with, so every command gets that answer.
   const bool same = command.empty() || answer.reason == Reason::kNeverApplied ||
                     command_hash == XXH3_64bits(command.data(), command.size());
   if (!same) {

@@ -1,10 +1,5 @@
-// Remembered: the stored result of a request. If the client sends the request again, it gets the
-// same answer, and the request is not executed a second time. A client can also ask for the result
-// without repeating the command.
-//
-// Such results are stored for sessions (core/session/sessions.h) and for idempotency keys
-// (core/session/keys.h). The two differ in how a client identifies its request, and in how long the
-// result is stored.
+// Remembered: the stored result of a request. A client that repeats the request, or asks for its
+// result, gets this stored answer. The request is not executed again.
 #pragma once
 
 #include <cstdint>
@@ -18,6 +13,8 @@
 
 namespace tally {
 
+// Both sessions (core/session/sessions.h) and idempotency keys (core/session/keys.h) store their
+// results in this form.
 struct Remembered {
   // The XXH3 hash of the command. A repeated request gets the stored answer only if its command has
   // the same hash. This catches a client that wrongly reuses a sequence number or an idempotency
@@ -35,11 +32,8 @@ struct Remembered {
   // executed any more, and the client can rely on the answer.
   void execute(LogTime now, std::string_view command, LogIndex index, StateMachine& machine);
 
-  // Answers a repeated request: copies the stored answer to `out`, and marks it as a duplicate.
-  //
-  // `command` must be the same as the first time, or empty if the client only asks for the result.
-  // Any other command is rejected with the reason kOtherCommand. Exception: if the stored answer is
-  // kNeverApplied, there is no first command to compare with, so any `command` gets that answer.
+  // Answers a repeated request: copies the stored answer to `out`, and marks it as a duplicate. If
+  // `command` is neither empty nor the same as the first time, it is rejected with kOtherCommand.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

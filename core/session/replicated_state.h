@@ -28,14 +28,10 @@ class ReplicatedState {
   // REQUIRES: `machine` is in its initial state.
   explicit ReplicatedState(std::unique_ptr<StateMachine> machine) : machine_(std::move(machine)) {}
 
-  // Applies the next log entry, in two steps:
-  // 1. Advances log_time() to the entry's timestamp, so that old sessions and idempotency keys
-  //    expire.
-  // 2. Executes the entry's commands, if it has any, in their order.
-  //
-  // Returns one answer for each command. The answers are valid until the next call of apply(). If
-  // the entry cannot be decoded, a CHECK fails and stops the node.
+  // Applies the next log entry, and returns one answer for each command in it. The answers are
+  // valid until the next call.
   // REQUIRES: entry.index == applied_index() + 1.
+  // REQUIRES: the entry can be decoded. Otherwise, a CHECK stops the node.
   std::span<const Answer> apply(const Entry& entry);
   // Checks in advance whether apply() can apply `entry`. Returns an empty string, or a message that
   // says what is wrong with the entry. The result does not depend on the current state.

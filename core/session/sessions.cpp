@@ -11,9 +11,8 @@
 namespace tally {
 namespace {
 
-// Sessions keeps a heap of expiry deadlines. The deadline of a closed session stays in the heap,
-// because finding it there would be slow. To get rid of such deadlines, the heap is rebuilt when
-// its size exceeds (2 * open sessions) + kDeadlinesSlack.
+// The heap of deadlines may grow to twice the number of open sessions plus this slack. Then it is
+// rebuilt, to drop the deadlines of closed sessions.
 constexpr size_t kDeadlinesSlack = 64;
 
 // When a session changes, its hash is not recomputed at once. At most this many sessions may have
@@ -96,6 +95,7 @@ void Sessions::close(const SessionId& id) {
   const auto found = find(id);
   if (found == sessions_.end()) return;
   end(found);
+  // The session's deadline stays in the heap for now, because finding it there would be slow.
   if (deadlines_.size() <= 2 * sessions_.size() + kDeadlinesSlack) return;
   // By now, most entries in the heap of deadlines belong to closed sessions. Rebuild the heap from
   // the open sessions only.
@@ -189,6 +189,8 @@ uint64_t Sessions::hash() const {
   return hash_sum_;
 }
 
+// Notes that the session's hash must be recomputed later. Waiting saves work: the hash covers the
+// stored answers, and most answers are deleted so soon that they never have to be hashed.
 void Sessions::mark_changed(Session& session) {
   if (session.has_changed) return;
   if (changed_.size() == kChangedSessionsMax) update_hashes();

@@ -24,11 +24,9 @@
 
 namespace tally {
 
-// Limits how far a client can run ahead of its oldest unanswered request. If that request has the
-// number 10, for example, the session accepts only the 64 numbers from 10 to 73. So a session never
-// has to store more than 64 answers.
-//
-// The value must be a power of two, and the same on all nodes.
+// A session accepts only this many sequence numbers, starting at the client's oldest unanswered
+// request. So it never stores more than this many answers.
+// REQUIRES: the value is a power of two, and the same on all nodes.
 inline constexpr uint64_t kSessionWindow = 64;
 
 class Sessions {
@@ -137,15 +135,13 @@ class Sessions {
   LogTime now_;
   // All open sessions, by number.
   Capture::Map sessions_;
-  // A min-heap that says when to check each session for expiry. To save time, the heap is not
-  // updated when a session is used or closed. Instead, an outdated deadline is corrected when it
-  // comes due: it is moved to a later time if the session was used, and dropped if the session was
-  // closed.
+  // A min-heap that says when to check each session for expiry. To save time, using or closing a
+  // session leaves its deadline unchanged. set_time() corrects or drops the deadline when it is
+  // due.
   std::vector<Deadline> deadlines_;
   mutable uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all sessions
   // The sessions whose hashes are out of date. The hashes are recomputed only when they are needed,
-  // or when this list is full. The delay saves work: a session's hash covers its stored answers,
-  // and most answers are deleted so soon that they never have to be hashed.
+  // or when this list is full.
   mutable std::vector<const Session*> changed_;
   // A snapshot must see the sessions as they were at its start. So before you change a session,
   // call capture_->keep(), which saves the old value for the snapshot. Null if no snapshot is being

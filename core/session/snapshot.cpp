@@ -18,10 +18,8 @@ enum ItemKind : uint64_t { kStart = 1, kSession = 2, kKey = 3, kMachine = 4, kEn
 // SnapshotReader::fill() measures its work in bytes, so that it can stop before it has run for too
 // long. Even a tiny item takes some time, so each item counts as at least this many bytes.
 constexpr size_t kItemWorkBytesMin = 16;
-// A snapshot is a list of items, such as sessions. For transfer, it is split into pieces of about
-// `piece_bytes`, normally between two items. But one item can be very long, such as the whole state
-// of a state machine. So no piece may exceed max(piece_bytes, kCutBytes) bytes. An item that does
-// not fit continues in the next piece.
+// A piece of a snapshot is cut off at max(piece_bytes, kCutBytes) bytes, even in the middle of an
+// item.
 constexpr size_t kCutBytes = 64 << 10;
 // Each item of a snapshot begins with its length, which takes at most this many bytes.
 constexpr size_t kNumberBytesMax = 10;
@@ -50,8 +48,7 @@ bool SnapshotReader::fill(size_t work_bytes) {
 }
 
 // Appends the next item of the snapshot, such as one session, to bytes_. Returns the item's size,
-// or 0 if this call has produced no item. That happens, for example, after the last session, or if
-// the state machine needs more calls to find its next item.
+// or 0 if this call has produced no item.
 size_t SnapshotReader::add_next_item() {
   item_.clear();
   ItemKind kind = kStart;
@@ -79,6 +76,8 @@ size_t SnapshotReader::add_next_item() {
       break;
     case Stage::kDone: break;
   }
+  // There is no item if a stage has just ended, or if the state machine needs more calls to find
+  // its next item.
   if (item_.empty()) return 0;
   bytes_.erase(0, std::exchange(taken_bytes_, 0));
   put_number(item_.size() + 1, bytes_);
@@ -90,6 +89,8 @@ size_t SnapshotReader::add_next_item() {
 bool SnapshotReader::take_piece(std::string& piece) {
   while (!fill(piece_bytes_)) {
   }
+  // A piece normally ends between two items. But an item can be very long, such as the whole state
+  // of a state machine. An item that does not fit continues in the next piece.
   piece.assign(bytes_, taken_bytes_, std::max(piece_bytes_, kCutBytes));
   taken_bytes_ += piece.size();
   return stage_ == Stage::kDone && taken_bytes_ == bytes_.size();

@@ -17,18 +17,16 @@
 namespace tally {
 
 // Turns a ReplicatedState into a snapshot, piece by piece. The snapshot shows the state as it was
-// when this object was created, even if more log entries are applied in the meantime. There can be
-// only one SnapshotReader for a state at a time.
+// when this object was created, even if more log entries are applied in the meantime.
 class SnapshotReader {
  public:
-  // Begins a snapshot of `state`, which is then read piece by piece. Every piece except the last
-  // has at least `piece_bytes` bytes. `state` must outlive this object, and must not be replaced
-  // while this object exists.
+  // Begins a snapshot of `state`. Every piece except the last has at least `piece_bytes` bytes.
+  // REQUIRES: `state` outlives this object, and is not replaced while this object exists.
+  // REQUIRES: `state` has no other SnapshotReader.
   SnapshotReader(ReplicatedState& state, size_t piece_bytes);
 
-  // Adds about `work_bytes` bytes of the state to the next piece of the snapshot. Returns true when
-  // the piece is ready for take_piece(). A piece is built in several calls so that the caller can
-  // keep applying log entries in between.
+  // Adds about `work_bytes` bytes to the next piece, so that the caller can apply log entries
+  // between such small steps. Returns true when the piece is ready for take_piece().
   // REQUIRES: the last piece has not been taken yet, and work_bytes > 0.
   bool fill(size_t work_bytes);
   // Sets `piece` to the next piece. Returns true if this was the last piece.

@@ -51,10 +51,10 @@ struct Header {
   Endpoint to;
 };
 
-// Returns the checksum of a frame's header. It must cover the whole header except the checksum
-// field itself, which is in the middle. So hash the bytes after that field, and pass the eight
-// bytes before it as the hash function's seed.
+// Returns the checksum of a frame's whole header, except for the checksum field itself.
 uint64_t header_checksum(const char* header) {
+  // The checksum field is in the middle of the header. So hash the bytes after it, and use the
+  // eight bytes before it as the seed.
   return XXH3_64bits_withSeed(header + kRestChecksumAt, kFrameHeaderBytes - kRestChecksumAt,
                               get_little_endian<uint64_t>(header));
 }

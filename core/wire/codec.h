@@ -19,17 +19,18 @@
 
 namespace tally {
 
-// The newest and the oldest version of the format that this program understands. The two ends of a
-// connection use the newest version that both understand. So the nodes of a running cluster can be
-// updated one after the other. core/README.md says how to change the format.
+// The newest version of the format that this program understands. core/README.md says how to change
+// the format.
 inline constexpr uint16_t kWireVersion = 12;
+// The oldest version that this program understands. Old versions are supported so that the nodes of
+// a running cluster can be updated one after the other.
 inline constexpr uint16_t kWireVersionMin = 11;
 
-// Returns the newest version of the message format that both ends of a connection know. `own` is
-// this program's newest version, and `other` is the peer's. `other` is 0 if the peer is too old to
-// announce its version, and the result is then kWireVersionMin.
-// REQUIRES: the two programs know a common version.
+// Returns the version to use on a connection: the newest that both ends know. `own` and `other` are
+// the newest versions of the two ends.
+// REQUIRES: the two ends know a common version.
 constexpr uint16_t common_version(uint16_t own, uint32_t other) {
+  // 0 means that the other program is too old to announce its version.
   if (other == 0) return kWireVersionMin;
   return other < own ? static_cast<uint16_t>(other) : own;
 }

@@ -22,9 +22,8 @@ enum class WireType : uint8_t {
   kTimeoutNow = 9,
 };
 
-// Returns a protobuf message that is reused for all frames of this type, so that encoding and
-// decoding usually allocate no memory. The message may still contain data of the previous frame. So
-// every use must begin with Clear() or with a function that parses.
+// Returns a protobuf message that is reused for all frames of this type, to avoid allocations. It
+// may still hold the previous frame, so begin with Clear() or by parsing into it.
 template <class Wire>
 Wire& scratch() {
   thread_local Wire message;

@@ -1,8 +1,5 @@
-// Encodes and decodes the body of a message, in the format of protobuf. Only the codec
-// (core/wire/codec.h) uses these functions.
-//
-// An encoded message is called a frame, and its body holds most of the message's fields. Log
-// entries and snapshot data are not part of the body, but follow it in the frame.
+// Encodes and decodes the body of a frame, for core/wire/codec.h only. The body holds the fields of
+// a message in protobuf format. Log entries and snapshot data follow the body in the frame.
 #pragma once
 
 #include <cstddef>

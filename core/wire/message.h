@@ -1,9 +1,5 @@
 // All messages: those that Raft sends between nodes, and the requests of clients with their
-// answers.
-//
-// The messages are simple structs. core/wire/codec.h converts them into bytes and back. It also
-// adds the ids of the cluster and the group and the version of the format, so the structs do not
-// contain them.
+// answers. core/wire/codec.h converts them into bytes and back.
 #pragma once
 
 #include <cstdint>
@@ -34,9 +30,8 @@ struct VoteRequest {
 
 // The answer to a VoteRequest.
 struct VoteReply {
-  // If the vote is granted, this is the term of the request. (For a pre-vote, the voter has not
-  // reached that term yet.) If the vote is refused, this is the voter's current term, so that a
-  // candidate with an older term learns that it is out of date.
+  // - Vote granted: the term of the request, even if the voter has not reached it yet (pre-vote).
+  // - Vote refused: the voter's current term, so that an outdated candidate learns the newer term.
   Term term;
   bool pre_vote = false;
   bool granted = false;
@@ -49,27 +44,27 @@ struct AppendRequest {
   LogIndex prev_log_index;
   Term prev_log_term;
   LogIndex commit_index;
-  // The number of the leader's newest round of heartbeats. The follower copies it into its answer.
-  // Once a quorum has answered with this number, the leader knows that it still leads. It can then
-  // answer the reads that arrived before the round began (thesis §6.4).
+  // The number of the leader's newest round of heartbeats. Once a quorum has echoed it, the leader
+  // knows that it still leads, and can answer the reads that arrived before the round (thesis
+  // §6.4).
   uint64_t round = 0;
   // When the leader sent this message, by the leader's clock. The follower copies this time into
   // its answer, so that the leader knows how recently it had contact with the follower.
   Time sent_at;
-  // How much longer this leader or an earlier one may answer reads without asking a quorum (see
-  // RaftConfig::lease). The follower counts this time from the arrival of this message. If the
-  // follower is elected, it must not commit until the time is over. Otherwise, an old leader could
-  // answer reads with outdated values. 0: no leader uses a lease.
-  Duration lease{};
-  // A follower with a damaged log asks the leader for a repair, and gives this repair an id
-  // (AppendReply::repair). The leader copies the id here, so that the follower does not mistake a
-  // message about an earlier repair for a current one. 0: the follower needs no repair.
-  uint64_t repair = 0;
-  // A follower with a damaged log must fetch the leader's entries up to this index, and make them
-  // durable. It then has everything that was committed when it reported the damage.
+  // All leases end within this time after the message arrives, including those of earlier leaders
+  // (see RaftConfig::lease). 0: there is no lease.
   //
-  // The leader sends 0 until a quorum has confirmed that it still leads. Without this check, a
-  // newer leader might have committed more entries, and the index would be too low.
+  // If the follower becomes the leader, it must not commit during this time. An old leader with a
+  // lease may still answer reads from its own state, which would lack the new writes.
+  Duration lease{};
+  // Normally 0. If the follower is repairing its damaged log, this is the id of that repair (from
+  // AppendReply::repair). It keeps the follower from using the `repair_index` of an earlier repair.
+  uint64_t repair = 0;
+  // The leader tells a follower with a damaged log how far to restore it. Once the log is durable
+  // up to this index, it again has everything that was committed before the damage.
+  //
+  // 0: no index yet. The leader first waits for a quorum to confirm that it still leads, because a
+  // newer leader might have committed more entries.
   LogIndex repair_index;
   std::vector<Entry> entries;
 };
@@ -83,9 +78,8 @@ struct AppendReply {
   // If `success` is false: the highest index at which the follower's log may still match the
   // leader's log.
   LogIndex conflict_index;
-  // If `success` is false: the term of the follower's last entry that may still match the leader's
-  // log (the entry at conflict_index). With this hint, the leader can skip a whole term of
-  // conflicting entries at once, instead of trying them one by one (thesis §3.5).
+  // If `success` is false: the term of the follower's entry at conflict_index. It lets the leader
+  // skip a whole term of conflicting entries at once (thesis §3.5).
   Term conflict_term;
   // Copied from the AppendRequest. It tells the leader which append the follower has refused, so
   // that the leader can ignore the refusal of an old one.
@@ -103,28 +97,19 @@ struct AppendReply {
   // True if the follower has also lost its term and its vote. Used only while the follower's log is
   // damaged, which means that `repair` is not 0.
   bool votes_lost = false;
-  // The follower's priority for becoming the leader. The leader hands leadership over to a follower
-  // with a higher priority than its own (see RaftConfig::priority).
-  //
-  // The value is 0 if the follower runs an older release. It is also 0 if the follower was recently
-  // the leader, and stepped down because its disk was slow.
+  // The follower's priority for becoming the leader (see RaftConfig::priority). It is 0 if the
+  // follower runs an older release, or has recently stepped down because its disk was slow.
   uint64_t priority = 0;
 };
 
 // A leader sends one piece of its snapshot to a follower that needs entries which the leader has
 // already deleted (InstallSnapshot, thesis §5.2).
-//
-// The follower answers with the number of the piece that it needs next, so an interrupted transfer
-// can continue where it stopped. Even a new leader can continue it, if it has the same snapshot.
 struct SnapshotRequest {
   Term term;
   SnapshotId id;
   // The number of the piece, from 0 to id.piece_count - 1.
   uint64_t piece = 0;
-  // These three fields mean the same as in AppendRequest:
-  // - `round`: the number of the leader's newest round of heartbeats.
-  // - `sent_at`: the send time. The follower copies it and `round` into its answer.
-  // - `lease`: how much longer this leader or an earlier one may answer reads without a quorum.
+  // These three fields mean the same as in AppendRequest.
   uint64_t round = 0;
   Time sent_at;
   Duration lease{};
@@ -136,8 +121,10 @@ struct SnapshotRequest {
 struct SnapshotReply {
   Term term;
   SnapshotId id;
-  // The number of the first piece of the snapshot that the follower does not have yet.
+  // The first piece that the follower does not have yet. An interrupted transfer continues here,
+  // even under a new leader if that leader has the same snapshot.
   uint64_t next_piece = 0;
+  // Both values are copied from the SnapshotRequest.
   uint64_t round = 0;
   Time sent_at;
 };
@@ -163,13 +150,8 @@ enum class Outcome : uint8_t {
   kRejected = 3,
 };
 
-// Why a request has failed. The comment on each reason names the Outcome that the client gets with
-// it.
-//
-// If a follower has forwarded a write, the client may get Outcome::kUnknown instead. The network
-// can deliver the write twice, so the leader may have refused one copy and executed the other.
-//
-// Do not use the numbers 5 and 6, because they had other meanings in earlier versions.
+// Why a request has failed. The comment on each reason names the Outcome that comes with it. But a
+// forwarded write may get Outcome::kUnknown instead (see refuses_one_copy()).
 enum class Reason : uint8_t {
   kNone = 0,
   // The node is not the leader. ClientResponse::leader_hint names the leader, if it is known. The
@@ -185,6 +167,9 @@ enum class Reason : uint8_t {
   // gets Outcome::kNotApplied for a read. It gets Outcome::kUnknown for a write, because the write
   // may still be committed.
   kLeadershipLost = 4,
+
+  // Do not use the numbers 5 and 6, because they had other meanings in earlier versions.
+
   // The session does not exist or has expired. The client gets Outcome::kRejected. But if the
   // client has sent the same request before, that earlier attempt may have been executed.
   kExpired = 7,
@@ -231,9 +216,8 @@ inline constexpr Reason kReasonMax = Reason::kNoMajority;
 std::string_view to_string(Outcome outcome);
 std::string_view to_string(Reason reason);
 
-// When a follower forwards a write, the network can deliver it twice. Some reasons for a refusal
-// depend on when a copy arrives, such as an expired session. The leader may then refuse one copy
-// and execute the other. Returns true if `reason` is of this kind.
+// The network can deliver a forwarded write twice. Returns true if the leader may refuse one copy
+// for `reason` but execute the other, for example because the session expires in between.
 constexpr bool refuses_one_copy(Reason reason) {
   return reason == Reason::kExpired || reason == Reason::kStaleSequence ||
          reason == Reason::kWindow || reason == Reason::kRecordsFull;
@@ -251,13 +235,16 @@ struct OpenSessionRequest {
   // A password for the new session, so that other clients cannot use the session. It must be hard
   // to guess, so clients must take it from the operating system's random number generator.
   Bits128 secret;
-  // True if a node opens the session for its own use, for example to serve Redis clients. Some
-  // sessions are reserved for this purpose (see NodeLimits::session_count_max). An ordinary client
-  // must not get a reserved session, so this field is reset to false when its request arrives.
+  // True if a node opens the session for itself, for example to serve Redis clients. It may then
+  // use a reserved session (see NodeLimits::session_count_max). Nodes ignore this flag from
+  // clients.
   bool for_node = false;
 };
 
 // Asks a node to execute a command of the state machine, and to return the reply.
+//
+// With an empty command, it asks for the result of the earlier request with the same sequence
+// number. If that request has not been executed, it is cancelled for good (kNeverApplied).
 struct ExecuteRequest {
   SessionId session;
   // The number of this request within its session, counted from 1. Every attempt has the same
@@ -268,15 +255,11 @@ struct ExecuteRequest {
   uint64_t first_outstanding = 0;
   // The command for the state machine. It is short-lived, so create it with Bytes::passing(), the
   // allocator for temporary data.
-  //
-  // An empty command asks for the result of the earlier request with the same sequence number. If
-  // that request has not been executed, it is cancelled for good, and the answer is kNeverApplied.
   Bytes command;
 };
 
-// A client can attach an idempotency key, such as an order number, to a command. While the nodes
-// remember the key, they do not execute the command a second time (see core/session/keys.h). A
-// client may ask them to remember a key for at most this long.
+// The longest time for which a client may ask the nodes to remember an idempotency key (see
+// core/session/keys.h).
 inline constexpr Duration kKeyLifetimeMax = std::chrono::hours(24 * 30);
 
 // The maximum size of a command with an idempotency key, in bytes. The limit is low to save memory:
@@ -303,12 +286,8 @@ struct ExecuteOnceRequest {
   Origin origin = {};
 };
 
-// A token identifies a log entry by its term and index. With tokens, a client can avoid reading an
-// older state than it has already seen.
-//
-// Every successful answer carries the token of the last entry that it takes into account. If the
-// client sends this token with its next query, the answer is at least as up to date, whichever node
-// gives it.
+// Identifies a log entry. A client takes the token from a successful answer and sends it with its
+// next query. Whichever node answers, the client then never reads an older state than it has seen.
 struct Token {
   Term term;
   LogIndex index;
@@ -316,16 +295,12 @@ struct Token {
   friend bool operator==(const Token&, const Token&) = default;
 };
 
-// Asks the state machine to answer a query. This changes nothing.
-//
-// Normally, the read is linearizable: the answer includes every write that was acknowledged before
-// the request was sent. With the fields `at_least` and `stale` below, a client can accept an answer
-// that lacks recent writes. ClientResponse::age then says how far out of date the answer may be.
+// Asks the state machine to answer a query. The answer includes every write that was acknowledged
+// before the request was sent (it is linearizable), unless `at_least` or `stale` is set.
 struct QueryRequest {
   std::string query;
-  // The term and index of a log entry, which the client takes from an earlier answer. The answer
-  // must include this entry. A node that has already applied it answers at once, even if newer
-  // entries exist. If the index is 0, this field is ignored.
+  // The answer must include this log entry, but may lack newer ones. So a node that has applied the
+  // entry answers at once. Ignored if the index is 0.
   Token at_least = {};
   // True: if the node cannot confirm that it has the newest data, it may answer anyway, with data
   // that may be out of date.
@@ -341,17 +316,19 @@ struct QueryRequest {
 // end, sends it to its own node. After the answer, the program must wait until the node has applied
 // the log up to the read index.
 struct ReadIndexRequest {
-  // The follower's current term, as a promise that the follower has not voted in any later term.
-  // This helps the leader to confirm that no newer leader has been elected. The follower sends 0 if
-  // it cannot promise this: its term is not on disk yet, or its log is damaged and it may have
-  // forgotten a later term.
+  // The follower's current term, as a promise that it has not voted in a later one. This helps the
+  // leader to confirm that it still leads.
+  //
+  // 0: no promise, because the term is not on disk yet, or because the follower's log is damaged
+  // and it may have forgotten a later term.
   Term term = {};
 };
 
-// Asks a node to end a session, so that there is room for new sessions. A client should first wait
-// for the answers to all its requests. Later requests in this session are refused with kExpired.
-// Closing a session that does not exist also succeeds.
+// Asks a node to end a session, to make room for new ones. This succeeds even if the session does
+// not exist.
 struct CloseSessionRequest {
+  // Later requests in this session are refused with kExpired, so the client should first wait for
+  // all its answers.
   SessionId session;
 };
 
@@ -359,11 +336,10 @@ struct CloseSessionRequest {
 struct ClientRequest {
   // A number that the sender chooses for this attempt. The answer contains the same number.
   uint64_t request_id = 0;
-  // Says what a follower does with this request:
-  // - True: The follower forwards a command to the leader. It answers a read from its own state,
-  //   after the leader has confirmed that this state is up to date.
-  // - False: The follower refuses the request, and tells the client who the leader is. It may still
-  //   answer a query that accepts old data (see QueryRequest).
+  // What a follower does with this request:
+  // - True: It forwards a command to the leader. It answers a read itself, once the leader has
+  //   confirmed that the follower is up to date.
+  // - False: It refuses and names the leader. It may still answer a query that accepts old data.
   bool forward = true;
   // True: another node has forwarded this request. It must not be forwarded a second time.
   bool forwarded = false;
@@ -396,13 +372,12 @@ struct ClientResponse {
   uint64_t request_id = 0;
   Outcome outcome = Outcome::kOk;
   Reason reason = Reason::kNone;
-  // For a write: the index of the log entry at which the command was executed or refused. For a
-  // read: the index of the last entry that the answer takes into account. 0: the request was
-  // refused before it reached the log.
+  // - For a write: the log entry at which the command was executed or refused. 0 if the request was
+  //   refused before it reached the log.
+  // - For a read: the last entry that the answer takes into account.
   LogIndex index = {};
-  // The term of the log entry at ClientResponse::index, or 0 if the node has already removed that
-  // entry from its log. The term and the index together form a Token. A client can send the Token
-  // with a later query, so that it never reads an older state than it has already seen.
+  // The term of the entry at `index`. Together they form a Token. 0 if the node has already removed
+  // that entry from its log.
   Term term = {};
   // Only for reads: this answer is out of date by at most this long. For example, an age of 2
   // seconds means that the answer may lack the writes of the last 2 seconds.
@@ -423,7 +398,8 @@ struct ClientResponse {
 using Message = std::variant<VoteRequest, VoteReply, AppendRequest, AppendReply, ClientRequest,
                              ClientResponse, SnapshotRequest, SnapshotReply, TimeoutNow>;
 
-// A message with its sender and its receiver.
+// A message with its sender and its receiver. The cluster id, the group id and the format version
+// are not here, because the codec adds them.
 struct Envelope {
   Endpoint from;
   Endpoint to;

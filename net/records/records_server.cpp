@@ -47,8 +47,7 @@ std::string_view take_part(std::string_view& text, char separator) {
 }
 
 // Converts a JSON body such as {"labels":{"env":"prod"}} into " env=prod", and appends the result
-// to `text`. `merges` is true for a PATCH request, in which the value null is allowed and means
-// "remove this label". Returns an empty string on success, and otherwise an error message.
+// to `text`. Returns an error message, or an empty string on success.
 std::string append_labels(std::string_view body, bool merges, std::string& text) {
   google::protobuf::Struct object;
   const auto status = google::protobuf::util::JsonStringToMessage(
@@ -59,6 +58,7 @@ std::string append_labels(std::string_view body, bool merges, std::string& text)
     return R"(the body must be a JSON object such as {"labels":{"env":"prod"}})";
   }
   for (const auto& [key, value] : labels->second.struct_value().fields()) {
+    // In a PATCH request (`merges`), the value null means "remove this label".
     const bool removes = merges && value.has_null_value();
     if (!removes && !value.has_string_value()) {
       return fmt::format("the value of the label '{}' must be a string", key);
@@ -171,10 +171,14 @@ void RecordsServer::on_request(uint64_t client, const HttpRequest& http) {
     // A query selects several records with a condition in braces. Without braces, it asks for a
     // single record by its ID.
     const bool is_single = text.find('{') == std::string::npos;
+    // The node answers from memory, once the leader has confirmed that the node's state is up to
+    // date. Without this confirmation, the client gets an error.
     queries_.push_back({.request_id = client | (is_single ? kSingleRecord : 0),
                         .operation = QueryRequest{.query = std::move(text)}});
     return;
   }
+  // A write goes through a session, so that it is executed only once even if it is sent several
+  // times.
   const std::optional<uint32_t> session = sessions_.choose();
   if (!session) return refuse(client, 503, "too many commands are waiting. Try again later");
   sessions_.start(monotonic_now(), *session, client, Client::Execute{Bytes::passing(text)});
@@ -229,9 +233,8 @@ void RecordsServer::answer_query(const ClientResponse& response) {
     }
     return http_.answer(client, 200, kJson, record_reply_json(response.reply, response.index));
   }
-  // A query can demand a certain version of the records (?version=57). The node rejects the query
-  // if the records have changed since that version. Report this as a conflict (409). A syntax error
-  // cannot be the cause of the rejection, because the syntax was checked earlier.
+  // The syntax was checked earlier. So a rejection means that the query demands a version
+  // (?version=57) and the records have changed since then. This is a conflict (409).
   if (response.outcome == Outcome::kRejected) return refuse(client, 409, response.error_msg);
   refuse(client, 503,
          fmt::format("this node cannot confirm that its records are up to date ({}). Try again, or "

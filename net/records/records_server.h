@@ -1,11 +1,5 @@
 // RecordsServer: serves labelled records (core/records/records.h) as JSON over HTTP. It runs inside
 // each node, and listens on its own port. docs/records.md describes the requests.
-//
-// Writes: The server sends each command through a session with the cluster. A session detects
-// repeated commands, so a command is executed only once, even if it is sent several times.
-//
-// Reads: The node answers them from memory, once the leader has confirmed that the node's state is
-// up to date. If the leader cannot confirm this, the client gets an error at once.
 #pragma once
 
 #include <cstddef>

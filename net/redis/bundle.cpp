@@ -8,10 +8,9 @@ namespace {
 // When a RedisBundle is cleared, buffers of up to this many bytes are kept, so that the next
 // commands need no new allocation. Larger buffers are freed.
 constexpr size_t kKeptBytes = 256;
-// The Redis server limits the total weight of all unfinished commands. A command normally weighs 1.
-// A large command weighs more, because the cluster stores its long reply in case the request is
-// repeated. The weight grows by 1 for every kOperationsPerWeight counters that the command
-// accesses. For example, an MGET of 32 counters weighs 1 + 32 / 16 = 3.
+// A command's weight (see RedisBundle::weight()) is 1 + (counters accessed) / kOperationsPerWeight.
+// Large commands weigh more because the cluster must store their long replies, in case a request is
+// repeated.
 constexpr size_t kOperationsPerWeight = 16;
 
 void put_value(int64_t value, bool resp3, std::string& out) {

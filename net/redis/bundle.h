@@ -1,9 +1,5 @@
 // RedisBundle: several commands of one Redis client, combined into one command for the Raft log.
-//
-// The state machine executes a bundle atomically (core/counter/operations.h): no command of another
-// client runs in between, and each command sees the effects of the commands before it. Bundles save
-// time when a client sends many commands at once, because these need only one log entry. A
-// transaction (MULTI ... EXEC) is never split between bundles.
+// This saves time when a client sends many commands at once, because they need only one log entry.
 #pragma once
 
 #include <cstddef>
@@ -17,6 +13,8 @@
 
 namespace tally {
 
+// The state machine executes a bundle's commands in order, and no command of another client runs in
+// between (core/counter/operations.h).
 class RedisBundle {
  public:
   // ---- Adding commands.
@@ -32,13 +30,13 @@ class RedisBundle {
   // Adds an EXISTS command to this bundle. The client will be told how many of the counters in
   // `names` exist. A counter with the value 0 is treated as not existing.
   void add_exists(std::span<const std::string_view> names);
-  // Adds a command whose reply is known in advance, such as PING or a command with an invalid
-  // argument. `reply` is that reply in the Redis format, and can be an error. Use this function
-  // only while collecting the commands of a transaction. Outside a transaction, the server answers
-  // such commands at once.
+  // Adds a command whose reply is known in advance, such as PING. `reply` is in the Redis format,
+  // and can be an error.
+  //
+  // Use this only in a transaction. Elsewhere, the server answers such commands at once.
   void add_known_reply(std::string_view reply);
-  // Adds all commands of `transaction` to this bundle. The client will get a single reply for them,
-  // as for EXEC in Redis: an array with the reply to each command.
+  // Adds all commands of `transaction` (MULTI ... EXEC), which is never split between bundles. As
+  // in Redis, the client will get one array with the replies to all these commands.
   void add_transaction(const RedisBundle& transaction);
 
   bool empty() const { return replies_.empty(); }
@@ -77,15 +75,14 @@ class RedisBundle {
                     std::string& out) const;
 
  private:
+  // kKnown is a command whose reply is known in advance (see add_known_reply()).
   enum class Kind : uint8_t { kIncrement, kGet, kMget, kExists, kKnown, kTransaction };
   struct Reply {
     Kind kind;
     // The meaning depends on `kind`:
-    // - kMget, kExists: how many counters the command reads.
-    // - kKnown (a reply that is known in advance, as for PING): how many bytes the reply occupies
-    //   in `known_replies_`.
-    // - kTransaction: how many commands the transaction has. Each of these commands has its own
-    //   Reply, directly after this one in `replies_`.
+    // - kMget, kExists: the number of counters to read.
+    // - kKnown: the size of the reply in `known_replies_`, in bytes.
+    // - kTransaction: the number of its commands, which follow directly in `replies_`.
     uint32_t count = 1;
   };
   void add_reads(Kind kind, std::span<const std::string_view> names);

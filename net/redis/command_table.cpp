@@ -60,21 +60,20 @@ constexpr std::array kCommands{
                  "name ONCE key: what became of an increment with this key"},
 };
 
-// A Redis command that Tally does not support, and what the user can do instead. Some of these
-// commands, such as SET, could be emulated by a read followed by an increment. Tally does not do
-// this, because another client could change the counter between the two.
+// A Redis command that Tally does not support, and what the user can do instead.
 struct Refused {
   std::string_view name;
   std::string_view advice;
 };
+// Tally does not emulate SET and similar commands by a read followed by an increment, because
+// another client could change the counter between the two.
 constexpr std::string_view kNoSet =
     "change a counter with INCR, INCRBY, DECR or DECRBY. A new counter begins at 0";
 constexpr std::string_view kNoDelete =
     "subtract the value of the counter with DECRBY, or use another name. A counter that is 0 does "
     "not exist any more. To remove many counters, use 'tallyctl counters PREFIX --remove'";
-// The advice in the error message for SCAN. Tally cannot support this command: SCAN lists names
-// page by page, and its cursor, which says where the next page begins, must be a number. Tally
-// orders its counters by name, so its cursor would have to be a name.
+// Tally cannot support SCAN, which uses a number to say where the next page of names begins. Tally
+// orders its counters by name, so it would need a name for this.
 constexpr std::string_view kNoScan =
     "use 'tallyctl counters PREFIX' to list counters. DBSIZE returns their number";
 constexpr std::string_view kNoExpiry = "counters do not expire";

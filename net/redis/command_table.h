@@ -67,12 +67,10 @@ struct RedisCommand {
   // The number of arguments, including the command's name. As in Redis, a negative number -n means
   // "n or more arguments".
   int arity;
-  // The position of the last argument that is a counter name (Redis calls such a name a key).
-  // - 0 means that the command takes no counter names, like PING.
-  // - 1 means that only the first argument is a counter name, as in "INCRBY a 5".
-  // - -1 means that all arguments are counter names, as in "MGET a b c".
-  //
-  // Redis uses the same numbers in its reply to COMMAND.
+  // Which arguments are counter names, encoded as in the reply to COMMAND in Redis:
+  // - 0: none, as in PING.
+  // - 1: only the first, as in "INCRBY a 5".
+  // - -1: all, as in "MGET a b c".
   int last_key;
   std::string_view summary;
 

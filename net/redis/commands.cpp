@@ -118,12 +118,8 @@ Permission RedisServer::permission_of(const Connection& connection) {
   return identity == nullptr ? permission : std::min(permission, identity->permission);
 }
 
-// Returns the error for a client that either has not logged in, or lacks the permission to run
-// `command`:
-// - NOPERM if the client has logged in, but lacks the permission.
-// - NOAUTH if the client has not logged in. Commands that need no login, such as AUTH, get an empty
-//   string (no error) instead.
-//
+// Returns the error for a client that may not run `command`: NOPERM if it has logged in, and
+// otherwise NOAUTH. Returns an empty string if the command needs no login, like AUTH.
 // REQUIRES: the client has not logged in, or lacks the permission to run `command`.
 std::string RedisServer::permission_error(const Connection& connection,
                                           const RedisCommand& command) {
@@ -137,9 +133,8 @@ std::string RedisServer::permission_error(const Connection& connection,
 
 // Replies with an error to a command that Tally does not support.
 void RedisServer::unknown(Connection& connection, const Arguments& arguments) {
-  // The first word of the received data is POST or "Host:", so it is not a Redis command, but an
-  // HTTP request. A malicious web page can make a visitor's browser send such a request to this
-  // port, with Redis commands in its body. To prevent their execution, close the connection.
+  // Close the connection if this is an HTTP request. A malicious web page can make a browser send
+  // one to this port, with Redis commands in its body.
   if (is_word(arguments[0], "post") || is_word(arguments[0], "host:")) {
     owner_.on_redis_event("redis client cut off: it speaks HTTP");
     connection.closing = true;

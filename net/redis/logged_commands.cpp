@@ -22,15 +22,12 @@ constexpr std::string_view kUnknown =
 // Consecutive commands of a client are combined into one log entry, until the entry has this many
 // bytes. Larger entries would hardly be faster, and would delay other clients.
 constexpr size_t kBundleBytes = size_t{16} << 10;
-// A transaction may have at most this many commands, and may access counters at most this many
-// times. (One command such as MGET can access many counters.) The state machine returns the results
-// of the whole transaction in a single reply, and this limit keeps that reply small enough.
+// The limit for both the commands and the counter accesses in a transaction. The state machine
+// returns all results in a single reply, which must not get too long.
 constexpr size_t kTransactionSizeMax = 4096;
 constexpr size_t kTransactionBytesMax = kCommandBytesMax - kBundleBytes;
-// If a client sends "INCR a" and then "GET a", the GET must see the increment. So the server puts
-// both commands into the same log entry. An entry with n increments may hold up to n *
-// kReadsPerIncrement reads. Further reads wait until the entry is applied, and are then answered
-// from this node's memory, which is cheaper for many reads.
+// A log entry may hold this many reads per increment (see may_join_bundle()). Further reads wait
+// until the entry is applied, because many reads are cheaper to answer from memory.
 constexpr size_t kReadsPerIncrement = 8;
 
 // Adds PING or ECHO to a transaction. Many client libraries send PING from time to time to check
@@ -99,24 +96,23 @@ RedisServer::Step RedisServer::refuse(Connection& connection, std::string_view t
   return Step::kDone;
 }
 
-// Returns an error if this node is not the leader and is configured not to forward increments.
-// Otherwise, returns an empty string. The error redirects the client to the leader (MOVED), or says
-// that no leader is known. `name` is the counter that the client wants to increment.
+// Returns an error if this node cannot take an increment of the counter `name`, because it neither
+// leads nor forwards increments. Otherwise, returns an empty string.
 std::string RedisServer::refusal(std::string_view name) const {
   if (config_.forward || owner_.redis_is_leader()) return {};
   const std::string address = owner_.redis_leader_address();
   if (address.empty()) return std::string(kNoLeader);
+  // Redirect the client to the leader.
   return fmt::format("MOVED {} {}", key_slot(name), address);
 }
 
-// Chooses a session for the next increments of this connection. The session makes sure that each
-// increment is applied only once, even if it is sent again. Stores the session's index in
-// `connection.member` (a member of the session pool, not of the Raft group). Returns an empty
-// string on success, and otherwise an error message for the client.
+// Chooses a session for the next increments of this connection, so that each is applied only once.
+// Returns an error message for the client, or an empty string on success.
 std::string RedisServer::choose_member(Connection& connection, std::string_view name) {
   std::string error = refusal(name);
   if (!error.empty()) return error;
   const bool full = under_way_ >= config_.limits.waiting_count_max;
+  // Here, a member is a session in the pool, not a member of the Raft group.
   const auto member = full ? std::optional<uint32_t>() : pool_.choose();
   if (member) {
     connection.member = *member;
@@ -129,11 +125,13 @@ std::string RedisServer::choose_member(Connection& connection, std::string_view 
 // ---- Bundles: commands that share one log entry
 
 // Returns true if `command` is a read that can share a log entry with the client's preceding
-// increments. The read then sees these increments without a separate request to the leader. A log
-// entry must name each counter that it accesses, so "GET a" can share one, but DBSIZE cannot.
+// increments. The read must see these increments, and in their entry it does so without a separate
+// request to the leader.
 bool RedisServer::may_join_bundle(const Connection& connection, const RedisCommand& command) const {
   const RedisBundle& bundle = connection.bundle;
   const size_t names = parsed_.arguments.size() - 1;
+  // A log entry must name each counter that it accesses, so DBSIZE, which has no names, cannot
+  // join.
   return command.kind == RedisCommandKind::kRead && names > 0 && !bundle.empty() &&
          !connection.bundle_sent && !connection.bundle_closed && parsed_.consumed <= kBundleBytes &&
          bundle.read_count() + names <= kReadsPerIncrement * bundle.increment_count();
@@ -152,9 +150,8 @@ RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand
                                       const Arguments& arguments) {
   if (connection.bundle_sent || !connection.slots.empty()) return Step::kWait;
   RedisBundle& bundle = connection.bundle;
-  // Several commands normally share one log entry, and the cluster accepts or refuses them
-  // together. Near the limit on the number of counters, it may refuse an increment that creates a
-  // new counter. Give such an increment its own entry, so that no other command fails with it.
+  // Near the limit on the number of counters, an increment that creates a counter may be refused,
+  // and its whole bundle with it. So give such an increment its own bundle.
   const bool alone = is_near_counter_limit(bundle) && counters().value(arguments[1]) == 0;
   if (bundle.empty()) {
     const std::string error = choose_member(connection, arguments[1]);
@@ -184,9 +181,8 @@ void RedisServer::on_bundle_done(Connection& connection, const Client::Done& don
   connection.bundle_sent = false;
   if (connection.fd >= 0) {
     mark_dirty(connection);
-    // If the state machine has replied, pass its replies on to the client. It has also replied in
-    // the case of kRefused, which means that the bundle's only operation was an increment that
-    // would overflow. put_replies() turns that reply into a Redis error.
+    // kRefused also comes with a reply from the state machine: the bundle's only operation was an
+    // increment that would overflow. put_replies() turns this into a Redis error.
     if (done.outcome == Outcome::kOk || done.reason == Reason::kRefused) {
       counts_.errors += bundle.put_replies(done.reply, connection.resp3, connection.out);
     } else {
@@ -254,9 +250,7 @@ RedisServer::Step RedisServer::queue(Connection& connection, const RedisCommand&
   return Step::kDone;
 }
 
-// Handles EXEC: starts to execute the queued commands. If any command could not be queued, none is
-// executed. Many client libraries send EXEC before they read the earlier replies, so they would
-// notice the error too late to prevent an incomplete transaction.
+// Handles EXEC: starts to execute the queued commands.
 void RedisServer::execute_transaction(Connection& connection) {
   const auto transaction = std::exchange(connection.transaction, nullptr);
   if (std::exchange(connection.relies_on_watch, false)) {
@@ -266,6 +260,8 @@ void RedisServer::execute_transaction(Connection& connection) {
                 "counters that WATCH should protect. To change a counter only within limits, use "
                 "TALLY.INCRBY with MIN and MAX");
   }
+  // If a command could not be queued, execute none. Many client libraries send EXEC before they
+  // read the earlier replies, so they cannot prevent an incomplete transaction themselves.
   if (transaction->failed) {
     return fail(connection,
                 "EXECABORT NOT_APPLIED Transaction discarded because of previous errors.");
@@ -281,9 +277,8 @@ void RedisServer::execute_transaction(Connection& connection) {
   const std::string error = choose_member(connection, {});
   if (!error.empty()) return fail(connection, error);
   connection.bundle.add_transaction(transaction->bundle);
-  // Later commands normally join this transaction in one request to the cluster. But the cluster
-  // refuses a whole request if it would create more counters than the limit allows. So near that
-  // limit, send the transaction alone. Later commands then cannot fail because of it.
+  // Near the limit on the number of counters, the transaction may be refused, and its whole bundle
+  // with it. So let no later commands join the bundle.
   connection.bundle_closed = is_near_counter_limit(connection.bundle);
 }
 

@@ -39,14 +39,12 @@ constexpr size_t kReadBytesMin = size_t{4} << 10;
 // executed (back-pressure). If the first waiting command alone is larger than this, the server
 // still reads it to its end.
 constexpr size_t kHeldInputBytesMax = size_t{80} << 10;
-// Some commands cannot run when they arrive, for example because the client's previous command is
-// unfinished. The server spends at most this long on such delayed commands in one iteration of the
-// event loop, so that Raft's heartbeats stay on time. The rest wait for the next iteration.
+// In each iteration of the event loop, the server spends at most this long on commands that had to
+// wait. The limit keeps Raft's heartbeats on time.
 constexpr Duration kTurnMax = std::chrono::milliseconds(10);
 
-// Each request to the node carries a number that identifies its sender, called an endpoint. The
-// Redis server uses this endpoint for reads (ReadIndexRequest). It uses the numbers above it for
-// increments, one for each session: session N has the endpoint kReadsEndpoint + 1 + N.
+// The endpoint (sender address) from which the Redis server sends each ReadIndexRequest to the
+// node.
 constexpr Endpoint kReadsEndpoint = RedisServer::kFirstEndpoint;
 
 }  // namespace
@@ -147,10 +145,8 @@ void RedisServer::on_connection_ready(Connection& connection, uint32_t events) {
 
 // Returns how many more bytes the server may read from the connection now.
 size_t RedisServer::input_room(const Connection& connection) {
-  // Keep reading while the first command in the buffer is incomplete, even if the buffer exceeds
-  // its usual limit, kHeldInputBytesMax. Otherwise, a command larger than this limit could never be
-  // executed. The buffer cannot grow forever, because the parser rejects commands that are too
-  // large.
+  // Ignore the buffer's limit while its first command is incomplete, or a very large command could
+  // never run. The parser still limits the size of a command.
   if (connection.in.size() < connection.need) return kReadBytes;
   return kHeldInputBytesMax - std::min(kHeldInputBytesMax, connection.in.size());
 }
@@ -211,10 +207,10 @@ void RedisServer::receive(Connection& connection) {
   settle_memory(connection);
 }
 
-// Executes the commands in `bytes` in order. Stops at a command that cannot run yet, for example
-// because an earlier one is unfinished. Keeps the remaining commands in `connection.in`.
-// REQUIRES: `bytes` is all of the client's unexecuted input. So if `connection.in` is not empty,
-// the caller must append any new data to it, and pass `connection.in` as `bytes`.
+// Executes the commands in `bytes` in order, until one has to wait. Keeps the rest in
+// `connection.in`.
+// REQUIRES: `connection.in` is empty, or `bytes` is all of `connection.in`, with any new data
+// already appended.
 void RedisServer::execute_all(Connection& connection, std::string_view bytes, Allowance allowance) {
   const bool in_place = connection.in.empty();
   const size_t whole = bytes.size();
@@ -261,11 +257,11 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes, Al
   }
 }
 
-// Makes the client's reads, such as GET, wait for a read index: the leader's statement of how far
-// this node must apply the log to be up to date. `bytes` is the size of the client's unexecuted
-// input. A read that arrives later needs a new read index, because it must see newer writes, too.
+// Makes the client's reads, such as GET, wait until the leader says how far this node must apply
+// the log (the read index). `bytes` is the size of the client's unexecuted input.
 void RedisServer::wait_for_index(Connection& connection, size_t bytes) {
   connection.reads = true;
+  // A read that arrives later needs a new read index, because it must see newer writes, too.
   connection.read_bytes = bytes;
   connection.read_by = now_ + config_.limits.request_timeout;
   readers_look_at_ = std::min(readers_look_at_, connection.read_by);
@@ -308,6 +304,7 @@ Time RedisServer::deadline() const {
 void RedisServer::submit(Time now) {
   now_ = now;
   handle_timeouts();
+  // Each session sends from its own endpoint: session N uses kReadsEndpoint + 1 + N.
   pool_.take_sends([&](uint32_t member, ClientRequest&& request) {
     owner_.on_redis_request({Endpoint(kReadsEndpoint.value() + 1 + member),
                              endpoint_of(config_.node), std::move(request)});
@@ -358,10 +355,8 @@ size_t RedisServer::reply(Time now) {
   return flush();
 }
 
-// Schedules a retry of the ReadIndexRequest, with which this node asks the leader for the commit
-// index before it answers reads. The retry is sent at the time `at` or later. The waiting reads
-// keep waiting.
-// REQUIRES: the previous ReadIndexRequest has failed, or is considered lost.
+// Schedules another ReadIndexRequest for the waiting reads, to be sent at the time `at` or later.
+// REQUIRES: the previous request has failed, or is considered lost.
 void RedisServer::ask_again(Time at) {
   answer_by_ = kNever;
   ask_again_at_ = at;
@@ -399,12 +394,11 @@ void RedisServer::after_execution(Connection& connection) {
 }
 
 // Answers the waiting reads of the connections in `readers`, and removes these connections from the
-// list. If this takes too long, the rest stay in the list for the next iteration of the event loop.
-//
-// If `failed` is true, all reads get an error instead, because this node could not confirm that it
-// is up to date.
+// list. If `failed` is true, the reads get an error, because this node could not confirm that it is
+// up to date.
 void RedisServer::serve_readers(std::vector<uint32_t>& readers, bool failed) {
   size_t count = 0;
+  // If answering takes too long, leave the rest for the next iteration of the event loop.
   while (count < readers.size() && (failed || !turn_is_long())) {
     Connection& connection = *connections_[readers[count++]];
     connection.reads = false;

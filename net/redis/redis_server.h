@@ -168,10 +168,8 @@ class RedisServer final : public FrontEnd {
     // limit the number of sessions per address (see net/tcp/held_sessions.h). Empty if the client's
     // sessions are not limited.
     std::optional<Origin> origin = {};
-    // TALLY.OUTCOME asks what happened to an earlier increment. This field is a hash of the counter
-    // name in that question. If it differs from the hash stored with the increment, the client has
-    // named the wrong counter, and gets the error REUSED. The field is 0 for other commands, and
-    // for a TALLY.OUTCOME that uses an idempotency key instead of a session.
+    // Only for TALLY.OUTCOME with SESSION, and otherwise 0: a hash of the counter name that the
+    // client gave. It reveals if the client has named the wrong counter.
     uint32_t name_hash = 0;
     // The outcome of the command, or empty if it is not finished.
     std::optional<Client::Done> done = {};
@@ -206,13 +204,10 @@ class RedisServer final : public FrontEnd {
     bool reads = false;        // waiting for a read index; in the list `readers_` or `asking_`
     bool bundle_sent = false;  // `bundle` was sent to the node and is not answered yet
     bool bundle_closed = false;  // no further command may be added to `bundle`
-    // True if the client has sent WATCH, which Tally does not support. EXEC, DISCARD and UNWATCH
-    // reset the flag.
+    // True if the client has sent WATCH, which Tally does not support. The client may send its
+    // transaction before it sees the error, so EXEC must fail, too.
     //
-    // The client may send its transaction before it reads the error for WATCH. The transaction
-    // would then run without the protection that the client expects. So EXEC fails while this flag
-    // is set. Failing MULTI instead would not help: the commands after it would run at once,
-    // outside any transaction.
+    // Failing MULTI would not help: the commands after it would run outside any transaction.
     bool relies_on_watch = false;
     // The session that this connection's unfinished commands use, as an index into the server's
     // pool of sessions (net/redis/session_pool.h). The session keeps a retried command from being
@@ -222,22 +217,18 @@ class RedisServer final : public FrontEnd {
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
     uint32_t first_slot = 0;
     size_t need = 0;  // `in` is incomplete until it has this many bytes; don't parse it before
-    // Before it answers read commands such as GET, this node has the leader confirm that the local
-    // data is up to date. The confirmation is valid only for commands that had already arrived.
-    // They occupy the first `read_bytes` bytes of the input buffer `in`. A later read needs a new
-    // confirmation, or it could miss recent increments.
+    // When the leader confirms that this node's data is up to date, only the reads in the first
+    // `read_bytes` bytes of `in` may be answered (see Allowance).
     size_t read_bytes = 0;
     Time read_by;           // reads that have no read index by this time get an error
     Time moved_at;          // while `blocked` is true: when the client last read or sent data
     size_t held_bytes = 0;  // the part of RedisServer::held_bytes_ that belongs to this connection
-    // The commands that are waiting for an answer from the node:
-    // - `bundle` holds ordinary commands such as INCR, which share one log entry.
-    // - `slots` holds commands such as TALLY.INCRBY. The client can repeat each of them separately,
-    //   so each is sent as a request of its own.
-    //
-    // `bundle` and `slots` never hold commands at the same time.
+    // Ordinary commands, such as INCR, that wait for the node's answer. They share one log entry.
+    // Always empty while `slots` holds commands.
     RedisBundle bundle;
-    std::vector<Slot> slots;                   // in the order of the commands
+    // The TALLY commands that wait for the node's answer, in order. Each is a separate request, so
+    // that the cluster can recognize it if the client retries just that command.
+    std::vector<Slot> slots;
     std::unique_ptr<Transaction> transaction;  // null: the client is not between MULTI and EXEC
     std::string in;                            // received commands that are not executed yet
     // A backlog of unsent replies, in blocks, for a client that reads too slowly. New replies are
@@ -258,11 +249,10 @@ class RedisServer final : public FrontEnd {
     kDone,  // the command was answered, or its execution has started
     kWait,  // nothing was done: the command must wait, and be tried again later
   };
-  // Tells execute_all() which of a client's read commands it may answer: only those in the first
-  // `read_bytes` bytes of the client's input. These commands arrived before this node asked the
-  // leader to confirm that the local data is up to date. Later reads must wait for a new
-  // confirmation, or they could miss recent increments.
+  // Tells execute_all() which of a client's read commands it may answer.
   struct Allowance {
+    // The reads in this many bytes of input had arrived when this node asked the leader whether it
+    // is up to date. Later reads need a new confirmation, or they could miss recent increments.
     size_t read_bytes = 0;
     bool failed = false;  // no read index was received in time: reply with errors
   };
@@ -384,9 +374,8 @@ class RedisServer final : public FrontEnd {
   std::vector<uint32_t> scratch_;   // temporary list; kept here to reuse its memory
   Time turn_began_;                 // when the last reply() began to execute waiting commands
 
-  // The connections that have reads for which no ReadIndexRequest is under way yet. (That request
-  // asks the leader how much of the log is committed.) Only one request is in flight at a time, so
-  // connections with new reads wait here until the next one is sent.
+  // The connections whose reads wait for the next ReadIndexRequest to be sent. Only one such
+  // request is in flight at a time.
   std::vector<uint32_t> readers_;
   // The connections for which the latest ReadIndexRequest was sent. That request asks the leader
   // how far this node must apply the log before it may answer their reads.
@@ -394,9 +383,8 @@ class RedisServer final : public FrontEnd {
   // If the leader has not answered the last ReadIndexRequest by this time, the request is
   // considered lost, and the server sends another one. kNever: no answer is expected.
   Time answer_by_ = kNever;
-  // The leader's answer to the latest ReadIndexRequest. This node must apply the log up to this
-  // index before it answers the reads that waited for that request. The value is set when the
-  // leader's answer arrives, and cleared when those reads are answered.
+  // The leader's answer to the latest ReadIndexRequest: this node must apply the log up to this
+  // index before it answers the reads in `asking_`. Cleared once they are answered.
   std::optional<LogIndex> read_index_;
   uint64_t question_ = 0;          // the request id of the last ReadIndexRequest
   Time ask_again_at_;              // after a failed ReadIndexRequest: when to send the next one

@@ -229,6 +229,7 @@ void put_map(std::string& out, size_t count, bool resp3) {
 }
 
 uint16_t key_slot(std::string_view key) {
+  // If the key contains a part in braces, Redis hashes only that part.
   const size_t open = key.find('{');
   if (open != std::string_view::npos) {
     const size_t close = key.find('}', open + 1);

@@ -70,9 +70,8 @@ void put_array(std::string& out, size_t count);
 // Begins a map. The caller must then append `count` pairs: a key, followed by its value.
 void put_map(std::string& out, size_t count, bool resp3);
 
-// Returns the hash slot to which a Redis cluster would assign `key`. The error MOVED must contain
-// this number. It is the CRC16 checksum of the key, modulo 16384. If the key contains a part in
-// braces, only this part is hashed.
+// Returns the hash slot (0 to 16383) to which a Redis cluster would assign `key`. The error MOVED
+// must contain this number.
 uint16_t key_slot(std::string_view key);
 
 }  // namespace tally

@@ -14,9 +14,8 @@ constexpr uint64_t kOperationsPerSession = kSessionWindow - 1;
 // if the session became full.
 constexpr uint64_t kRoomyCount = kOperationsPerSession / 2;
 
-// If a request has no answer after this time, the session sends it again. This is necessary because
-// a request or its answer can get lost: if this node is a follower, it forwards the request to the
-// leader, and the connection between the two nodes may break.
+// A session resends a request that has no answer after this time. The request or its answer can get
+// lost between this node and the leader.
 constexpr Duration kAttemptTimeout = std::chrono::seconds(1);
 
 }  // namespace

@@ -36,16 +36,16 @@ class SessionPool {
  public:
   explicit SessionPool(const SessionPoolConfig& config);
 
-  // Chooses a session for a client's next increments, and returns its index in the pool. A session
-  // sends increments in the order in which they were started, so use the same session for
-  // increments that must stay in order. Returns nullopt if every session has its maximum number of
-  // unfinished operations, and the pool may not open another session.
+  // Chooses a session for a client's next increments, and returns its index in the pool. Returns
+  // nullopt if all sessions are full and the pool may not open another.
   std::optional<uint32_t> choose();
   // Returns true if a session can start another operation. `member` is the session's index in this
   // pool, as returned by choose(). It has nothing to do with the members of a Raft group.
   bool has_room(uint32_t member) const { return members_[member].client->has_room(); }
   // Starts an operation in a session of this pool. `member` is the index that choose() returned.
   // When the operation has ended, dones() contains its result with the same `operation_id`.
+  //
+  // Increments that must stay in order have to use the same session.
   // REQUIRES: has_room(member).
   void start(Time now, uint32_t member, uint64_t operation_id, Client::Operation operation);
   void on_response(Time now, uint32_t member, const ClientResponse& response);
@@ -84,9 +84,8 @@ class SessionPool {
   };
   bool is_roomy(uint32_t member) const;
   size_t member_count_max() const;
-  // Updates the pool after one session's Client object was used: moves its results to `dones_`,
-  // lists the session in `touched_` if it has requests to send, and updates `due_`. `member` is the
-  // session's index. Call this function after every call that changes a Client object.
+  // Collects a session's results, and notes its next deadline and whether it has requests to send.
+  // Must be called after every change to the session's Client object.
   void after(uint32_t member);
 
   SessionPoolConfig config_;

@@ -125,12 +125,8 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     return std::string(kNotAnInteger);
   }
   if (increments) {
-    // A client can later ask for the result of this increment with TALLY.OUTCOME, and might name
-    // the wrong counter. To detect this mistake, have the cluster store a hash of the counter's
-    // name with the result.
-    //
-    // Only increments in a session need the hash. The others are identified by an idempotency key,
-    // to which counter_key() adds the counter's name.
+    // In a session, store a hash of the counter's name with the result, so that TALLY.OUTCOME can
+    // tell if a client asks about the wrong counter. An idempotency key already covers the name.
     increment.wants_name_hash = session.has_value();
     execute.command = increment_command(increment);
   } else if (increment.lower || increment.upper) {
@@ -151,11 +147,10 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     execute.identity = keyed;
     return {};
   }
-  // A client numbers its increments, and the cluster stores their answers in case one is repeated.
-  // With the argument "FIRST 7", the client says that the answers before number 7 can be deleted.
-  // TALLY.INCRBY requires FIRST, so that answers do not pile up. For TALLY.OUTCOME, FIRST defaults
-  // to 1, which deletes nothing.
+  // "FIRST 7" lets the cluster delete the answers before number 7, which it had kept for retries.
+  // For TALLY.OUTCOME, FIRST defaults to 1, which deletes nothing.
   if (!increments && !first) first = 1;
+  // TALLY.INCRBY requires FIRST, so that stored answers do not pile up.
   if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
   if (*first < 1 || *sequence < *first) {
     return "ERR FIRST is 1 or more, and SEQ is FIRST or more: FIRST is the lowest SEQ that you "
@@ -344,9 +339,8 @@ void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
     return fail(connection, kOtherCounter);
   }
   put_array(connection.out, 3);
-  // "never_applied" promises that the increment was never applied. The server cannot promise this
-  // for an increment with an idempotency key, because the cluster forgets keys after a while. So if
-  // the cluster has no record of the key, the answer is only "not_found".
+  // The cluster forgets idempotency keys after a while. So for an unknown key, the server can only
+  // say "not_found", and cannot promise "never_applied".
   put_bulk(connection.out, applied   ? "applied"
                            : refused ? "refused"
                            : by_key  ? "not_found"

@@ -149,6 +149,8 @@ std::string RedisUsers::parse(std::string_view text, const std::string& path) {
 const RedisUser* RedisUsers::authenticate(std::string_view name, std::string_view password) const {
   const RedisUser::Hash hash = hash_of(password);
   const RedisUser* found = nullptr;
+  // Compare with every stored password, in constant time, so that the running time reveals nothing
+  // about them.
   for (const RedisUser& user : users_) {
     bool fits = !user.needs_password;
     for (const RedisUser::Hash& each : user.passwords) {

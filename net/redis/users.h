@@ -1,13 +1,9 @@
 // RedisUsers: the users of the Redis port, with their passwords and permissions.
 //
-// The users are described in a file with the same format as the ACL files of Redis. Each line
-// describes one user, for example:
+// The users come from a file in the ACL format of Redis (see net/README.md). Each line describes
+// one user, with the SHA-256 hash of the password after '#':
 //
 //   user shop on #9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08 +@read +@write
-//
-// The number after '#' is the SHA-256 hash of the user's password. net/README.md describes the
-// format. If there is no such file, all clients belong to a default user, who needs no password and
-// may use all commands.
 #pragma once
 
 #include <array>
@@ -34,7 +30,8 @@ struct RedisUser {
 
 class RedisUsers {
  public:
-  // Creates the default user, who needs no password and may use all commands.
+  // Creates the default user, who needs no password and may use all commands. If there is no users
+  // file, all clients act as this user.
   RedisUsers();
 
   // Replaces all users with those in a file. Returns an empty string on success, and otherwise an
@@ -43,9 +40,8 @@ class RedisUsers {
   // Like load(), but gets the content of the file as `text`. `path` is used only in error messages.
   std::string parse(std::string_view text, const std::string& path);
 
-  // Returns the user with this name and password, or null if there is no such user, or the user is
-  // disabled. The running time does not reveal anything about the stored passwords. The returned
-  // pointer is valid until the next successful load().
+  // Returns the enabled user with this name and password, or null if there is none. The pointer is
+  // valid until the next successful load().
   const RedisUser* authenticate(std::string_view name, std::string_view password) const;
   // Returns the user named "default". A client acts as this user until it logs in. Returns null if
   // this user needs a password, is disabled, or does not exist. Clients must then log in first.

@@ -10,9 +10,8 @@ namespace {
 // batch. Most waits end much earlier. A limit of half a millisecond proved too short on busy
 // processors.
 constexpr Duration kGatherMax = std::chrono::milliseconds(2);
-// After answering clients, the leader waits briefly for their next requests, to write them to disk
-// together. It skips this wait if it has answered more than this many clients, because waiting for
-// all of them would take too long. Clients that share a connection count as one.
+// If the leader has just answered more than this many clients, it does not wait to batch their next
+// requests. Waiting for all of them would take too long.
 constexpr size_t kAnsweredMax = 24;
 // After committing n requests, the leader waits briefly for n new ones, to write them to disk
 // together. If fewer arrive, the wait counts as useless. After this many useless waits in a row,
@@ -52,6 +51,7 @@ void Batching::on_turn(const Turn& turn) {
 
 bool Batching::take_chance() {
   if (missed_count_ < kMissedMax) return true;
+  // The last several waits were all useless. Wait only occasionally, to test if it helps again.
   if (++skipped_count_ < kSkippedMax) return false;
   skipped_count_ = 0;
   return true;

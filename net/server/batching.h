@@ -36,9 +36,8 @@ class Batching {
     Time began;
     Time ended;
     bool heard;  // the server has read from clients in this iteration
-    // Roughly how many clients the server answered in this iteration of the event loop. These
-    // clients may soon send another request. Each connection on which the server sent answers
-    // counts as one client. So does each answer to a request that another node had forwarded.
+    // Roughly how many clients the server answered in this iteration. Each connection that got
+    // answers counts as one client, and so does each answer to a forwarded request.
     size_t answered_count;
     bool leads;              // this node is the leader, and is not handing over leadership
     LogIndex last;           // the index of the last log entry
@@ -59,17 +58,16 @@ class Batching {
   // either it has enough of them, or the time is up. `kept` is the number of requests collected so
   // far.
   bool is_over(Time now, uint64_t kept) const { return kept >= wanted_ || now >= keeps_until_; }
-  // Returns the deadline by which the server must pass the requests that it is holding back to
-  // Raft. Returns kNever if the server is not holding back requests.
+  // Returns the time at which the server must stop holding requests back, or kNever if it is not
+  // holding any back.
   Time keeps_until() const { return keeps_until_; }
   // Ends the wait for a larger batch. The server must call this function when it passes the
   // collected requests to Raft. `kept` is the number of these requests.
   void release(uint64_t kept);
 
  private:
-  // Called after a commit. Returns true if the leader should wait briefly for more requests, to
-  // write them to disk together. If the last several waits were all useless, this function returns
-  // false instead. It still returns true once in 64 calls, to test whether waiting helps again.
+  // Returns true if the leader should wait for more requests after this commit. Mostly returns
+  // false if the recent waits were useless.
   bool take_chance();
 
   Time deaf_until_ = Time::min();
@@ -79,9 +77,8 @@ class Batching {
   uint64_t wanted_ = 0;         // the number of requests to wait for; 0: do not wait
   Time keeps_until_ = kNever;
   uint64_t missed_count_ = 0;  // consecutive waits in which fewer than wanted_ requests arrived
-  // After a commit, the leader normally waits for more requests, to write them to disk together. If
-  // too few requests arrive many times in a row, it starts to skip these waits. This variable
-  // counts the skipped waits. When the count reaches 64, the leader tries waiting again.
+  // How many waits the leader has skipped because recent waits were useless. At kSkippedMax, it
+  // tries waiting again.
   uint64_t skipped_count_ = 0;
 };
 

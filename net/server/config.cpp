@@ -337,9 +337,8 @@ std::string field_text(const ProtoMessage& message, const FieldDescriptor& field
   }
 }
 
-// Returns the option name that ends just before `line` and `column` in the configuration file
-// `text`, or an empty string if there is none. Both numbers start at 0. This lets error messages
-// name the option, although the protobuf parser reports only a position.
+// Returns the option name that ends just before `line` and `column` (both counted from 0) in
+// `text`, or an empty string if there is none.
 std::string name_before(std::string_view text, int line, int column) {
   for (; line > 0; --line) text.remove_prefix(std::min(text.size(), text.find('\n') + 1));
   text = text.substr(0, text.find('\n')).substr(0, static_cast<size_t>(std::max(column, 0)));
@@ -369,6 +368,7 @@ class FirstError final : public google::protobuf::io::ErrorCollector {
     constexpr std::string_view kUnknown = " has no field named \"";
     const size_t at = message.find(kUnknown);
     if (at == std::string::npos) {
+      // The protobuf parser reports only a position, so look up the option's name in the file.
       const std::string name = name_before(content_, line, column);
       return name.empty() ? message : fmt::format("{}: {}", name, message);
     }

@@ -64,10 +64,8 @@ struct ServerOptions : NodeLimits {
   // running group.
   bool join = false;
   uint64_t connection_count_max = 20'000;  // maximum number of clients on each port
-  // How many clients from one IP address may be connected to each port. 0: no limit.
-  //
-  // When a port is full, the node makes room for a new client by closing a connection of the
-  // address with the most connections. So even with 0, one address cannot keep other clients out.
+  // How many clients from one IP address may be connected to each port. 0: no limit. Even then, one
+  // address cannot keep other clients out (see net/tcp/client_slots.h).
   uint64_t address_connection_count_max = 0;
   std::string commit;                    // the git commit from which the program was built
   uint16_t wire_version = kWireVersion;  // newest message format that this node uses
@@ -77,14 +75,13 @@ struct ServerOptions : NodeLimits {
   // A node with a higher priority takes over leadership from a node with a lower priority, as soon
   // as its log has caught up with the log of the leader.
   uint64_t priority = 1;
-  // Speeds up reads: the leader answers them without asking its followers, as long as its newest
-  // committed entry is less than `lease` / 2 old. The other half of `lease` is a safety margin for
-  // inexact clocks. If a clock is badly wrong, reads may return old values. 0: the leader always
-  // asks. See RaftConfig::lease.
+  // If not 0, the leader answers reads without asking its followers while its newest committed
+  // entry is less than `lease` / 2 old. The other half is a margin for inexact clocks.
+  //
+  // Warning: if a clock is badly wrong, reads may return old values. See RaftConfig::lease.
   Duration lease = Duration(0);
-  // The maximum number of sessions that clients from one IP address can open at this node. The
-  // default keeps one address from using up all 100,000 sessions of the cluster, even in a large
-  // cluster: 7 nodes allow it only 7 * 12,000 = 84,000.
+  // How many sessions one IP address can open at this node. With the default, even 7 nodes together
+  // do not let one address use up the cluster's 100,000 sessions.
   uint64_t address_session_count_max = 12'000;
   uint64_t segment_bytes = uint64_t{64} << 20;  // the size of each log file
   // The object to notify when the leader changes, or null. If the process hosts several Raft
@@ -131,9 +128,8 @@ std::string set_option(const ServerOption& option, const std::string& text, Serv
 // set at all, are not in the map.
 using OptionPlaces = std::map<std::string, std::string, std::less<>>;
 
-// Reads the configuration file at `path`, and stores its values in `options`. Also adds the
-// positions of these values in the file to `places`. Returns an empty string on success, and
-// otherwise an error message such as "FILE:LINE:COLUMN: heartbeat_ms: what is wrong".
+// Reads the configuration file at `path` into `options`, and adds each option's position to
+// `places`. Returns an empty string, or an error such as "FILE:LINE:COLUMN: heartbeat_ms: ...".
 std::string load_config(const std::string& path, ServerOptions& options, OptionPlaces& places);
 // Like load_config(), but parses `text` instead of reading a file. `path` is only used as the FILE
 // in "FILE:LINE:COLUMN", both in error messages and in `places`.

@@ -23,28 +23,22 @@ namespace {
 // How often a node tells its peers how far its log has grown. If the node later loses the end of
 // its log, it finds this out from its peers at its next start.
 constexpr Duration kTellProgress = std::chrono::seconds(1);
-// Each node counts the writes to its log, which are called batches. At least this often, a node
-// saves its own count and its peers' counts in the data directory's file "NODE". If a log later has
-// fewer batches than were saved, it has lost entries.
+// At least this often, a node saves how many writes (batches) its own log and its peers' logs have.
+// A log that later has fewer has lost entries.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// How soon after a peer stops or starts this node saves how many writes each log has. The wait
-// gives a restarted peer time to report its number.
-//
-// People often back up a node while it is stopped. If that backup is restored later, the saved
-// number can reveal that the log is too short.
+// When a peer stops or starts, this node saves each log's number of writes after this delay. The
+// delay gives a restarted peer time to report its number.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
-// If the leader does not need a follower for a quorum, it may delay new entries for it by up to
-// this time. That follower then gets many entries at once, and syncs less often. The delay must be
-// short: if another follower fails, commits suddenly depend on the delayed one.
+// How long the leader may delay new entries for a follower that it does not need for a quorum. That
+// follower then syncs less often.
 constexpr Duration kDeferral = std::chrono::milliseconds(5);
 // The maximum number of connections to the HTTP port on which clients read and write records. This
 // many connections need at most about 200 MB for requests and answers.
 constexpr uint64_t kHttpConnectionsMax = 1000;
-// The minimum size of a log file in a process with several Raft groups. Even an empty log file
-// takes up its full size on disk, so such a process divides --segment-bytes by the number of
-// groups. If --segment-bytes itself is below this minimum, it is used unchanged.
+// A process with several Raft groups divides --segment-bytes among them, but the division never
+// makes a log file smaller than this.
 constexpr uint64_t kDividedSegmentBytesMin = uint64_t{1} << 20;
 
 const char* role_text(const Raft& raft) {
@@ -105,10 +99,10 @@ std::vector<uint64_t> voters_of(const ServerOptions& options) {
   return voters;
 }
 
-// Locks the data directory, so that no other process uses it. If another process has the lock,
-// tries again for up to kLockWaitMax, because a process that was just killed can keep its lock for
-// another moment. Returns an empty string on success, and otherwise an error message.
+// Locks the data directory, so that no other process uses it. Returns an empty string on success,
+// and otherwise an error message.
 std::string lock_directory(PosixDisk& disk, const std::string& path) {
+  // Keep trying for a while, because a process that was just killed can hold its lock a bit longer.
   const Time until = monotonic_now() + kLockWaitMax;
   for (;;) {
     if (disk.lock()) return {};
@@ -124,10 +118,6 @@ std::string lock_directory(PosixDisk& disk, const std::string& path) {
 }
 
 // Returns true if the request contains a command with more than one counter operation.
-//
-// Such a command has a long reply, and every node keeps each reply in memory until the client
-// confirms receiving it. A client that never confirms could thus fill the memory of all nodes. So
-// only the node's own Redis server may send such commands.
 bool has_several_operations(const ClientRequest& request) {
   const Bytes* command = command_in(request);
   if (command == nullptr) return false;
@@ -153,6 +143,7 @@ NodeConfig node_config(const ServerOptions& options, const Identity& identity) {
   config.raft.seed = random_word();
   config.raft.priority = options.priority;
   config.raft.lease = options.lease;
+  // Keep this delay short: if another follower fails, commits suddenly depend on the delayed one.
   config.raft.deferral = std::min(kDeferral, options.heartbeat_interval);
   config.incarnation = random_word();
   return config;
@@ -189,13 +180,10 @@ HostedGroup::~HostedGroup() {
 // ---- Starting and stopping ----
 
 void HostedGroup::undo_first_start() {
-  // The start has failed. A first start records options such as --id in the data directory's file
-  // "NODE", and later starts must match them. So delete a newly created file, to let the operator
-  // try other options. But keep the file in two cases:
-  // - A peer may already know the data directory's random id, which this file stores. With a new
-  //   id, this node would be refused as if its disk had been wiped.
-  // - The node may already have written to its log.
+  // If a peer may know the data directory's random id, keep the file that stores it. With a new id,
+  // this node would be refused as if its disk had been wiped.
   const bool known = transport_ != nullptr && transport_->may_be_known();
+  // Also keep the file if the node has started, because it may have written to its log.
   if (!had_past_ && !known && !started_) node_file_.remove();
 }
 
@@ -280,6 +268,7 @@ void HostedGroup::start_transport(bool serves_redis) {
 
 std::string HostedGroup::start_node() {
   WalConfig wal_config;
+  // Even an empty log file takes up its full size on disk, so divide the size among the groups.
   wal_config.segment_bytes = std::max(options_.segment_bytes / process_.groups.size(),
                                       std::min(options_.segment_bytes, kDividedSegmentBytesMin));
   wal_config.known_batch = std::max(node_file_.batch(), transport_->known_batch());
@@ -372,9 +361,8 @@ Time HostedGroup::deadline(bool hears_clients) const {
 void HostedGroup::begin_turn(Time at, bool had_events) {
   if (disk_->has_news()) disk_->deliver();
   if (at >= transport_->deadline()) transport_->on_time(at);
-  // Call step() only if the node may have something to do. `has_news_` is set when a message
-  // arrives, but not when a Redis or HTTP request does. So a group with a Redis or HTTP server
-  // (`front_ends_`) calls step() after every socket event, in order not to miss a request.
+  // Call step() only if the node may have something to do. `has_news_` is not set when a Redis or
+  // HTTP request arrives, so a group that serves such requests steps after every socket event.
   has_stepped_ = has_news_ || disk_->delivered_count() != seen_disk_count_ ||
                  (had_events && !front_ends_.empty()) ||
                  at >= std::min({node_deadline_, front_end_deadline(), batching_.keeps_until()});
@@ -390,6 +378,7 @@ void HostedGroup::end_turn(Time at, bool heard_clients, size_t answered) {
   if (!has_stepped_) return;
   if (metrics_.expects_flush()) metrics_.on_flushed(now());
   const Raft& raft = node_->raft();
+  // From this report, `batching_` decides how long to collect requests for the next disk write.
   batching_.on_turn({.began = at,
                      .ended = now(),
                      .heard = heard_clients,
@@ -420,10 +409,8 @@ std::string HostedGroup::step(Time at) {
     kept_.clear();
   }
   node_->wake();
-  // The node may just have made small writes. They finish at once, because they only copy data into
-  // the page cache. deliver() reports them to the node, which can then start its sync without
-  // delay. If anything was reported, schedule the next step at once: the node may have more to
-  // write, such as the next piece of a snapshot.
+  // Small writes only go to the page cache, so they are already done. Report them now, so that the
+  // node can start its sync. If there were any, step again at once: it may have more to write.
   if (disk_->deliver()) node_deadline_ = std::min(node_deadline_, at);
   if (!node_->running()) return fmt::format("the node stops: {}", node_->message());
   const std::string error = after_step();
@@ -466,9 +453,8 @@ std::string HostedGroup::after_step() {
   const uint64_t batch = wal_->durable_batch();
   first_start_ = first_start_ && batch == 0;
   if (transport_->known_batch() > batch) {
-    // A peer remembers that this node's log was once longer than it is now, so entries are missing.
-    // The other nodes can repair the log, but a repair begins only when a node opens its log at
-    // startup. So stop this node with an error that asks for a restart.
+    // This node's log has lost entries. A repair can begin only when the log is opened, so stop
+    // with an error that asks for a restart.
     return fmt::format(
         "the data directory {} is an older copy, or the end of its log is damaged or missing: "
         "another node remembers that more was written to it. Start this node again, and the others "
@@ -479,6 +465,8 @@ std::string HostedGroup::after_step() {
     progress_due_at_ = next_multiple(at, kTellProgress);
     transport_->tell_progress(batch);
   }
+  // People often back up a node while it is stopped. So save the numbers soon after a peer stops or
+  // starts: they can reveal later that such a backup was restored.
   if (transport_->take_peer_change()) {
     batches_due_at_ = std::min(batches_due_at_, at + kStoreBatchesSoon);
   }
@@ -543,6 +531,9 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
   has_news_ = true;
   if (request == nullptr) return node_->receive(std::move(envelope));
   metrics_.on_request(from_client, monotonic_now);
+  // Only the node's own Redis server may send several operations in one command. The reply is long,
+  // and all nodes keep it until the client confirms it. A client that never confirms could fill
+  // their memory.
   if (from_client && has_counters_ && has_several_operations(*request)) {
     return refuse(envelope, Outcome::kRejected, Reason::kBadRequest,
                   "a command may change only one counter; to change several at once, use MULTI and "
@@ -730,9 +721,8 @@ void HostedGroup::on_status_request(net::Status& status) {
     out.clear_directory_id();
   }
   status.set_changing_members(raft.is_changing_members());
-  // While this node waits to be added to the group, report the random id of its data directory. The
-  // operator needs this id to add the node. Just after a restart, has_joined() can be false even if
-  // the node was added long ago. So also check waits(), which survives restarts.
+  // The operator needs the directory's id to add this node to the group. has_joined() alone is not
+  // enough: just after a restart, it can be false for a node that was added long ago.
   if (!raft.has_joined() && node_file_.waits()) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());

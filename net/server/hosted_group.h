@@ -60,25 +60,18 @@ class HostedGroup final : private Clock,
   std::string start_redis();
   std::string start_records();
   std::string start_node();
-  // Cleans up after a failed start. A first start records options such as --id in the data
-  // directory's file "NODE". This function deletes a newly created file, so that the operator can
-  // try other options. The file is kept if a peer may already know this node, or if the node may
-  // have written to its log.
+  // Cleans up after a failed first start, so that the operator can try other options, such as
+  // another --id. Deletes the file "NODE", which records these options, if that is safe.
   void undo_first_start();
 
-  // Returns the next time at which this group has work to do. The event loop must not sleep longer.
-  // `hears_clients` is false while the server lets requests pile up unread, to write more of them
-  // at once. The timeouts of the Redis and HTTP servers are then ignored.
+  // Returns the next time at which this group has work to do. If `hears_clients` is false, the
+  // server has paused reading from clients, so Redis and HTTP timeouts are ignored.
   Time deadline(bool hears_clients) const;
-  // Lets the node execute one step, unless nothing has arrived for it and no timeout has expired.
-  // `had_events` is true if any file descriptor was ready in this iteration of the event loop. A
-  // group with a Redis or HTTP server then always executes a step, because a request may have come.
+  // Lets the node execute one step if it may have something to do. `had_events` is true if any file
+  // descriptor was ready in this iteration of the event loop.
   void begin_turn(Time at, bool had_events);
   // Ends an iteration of the event loop by sending the replies to Redis and HTTP clients.
-  //
-  // The arguments are passed on to `batching_`, which decides how long to collect requests for one
-  // disk write. `heard_clients` is true if the server was reading from clients in this iteration.
-  // `answered` is the number of connections that got an answer.
+  // `heard_clients` is true if the server was reading from clients in this iteration.
   // REQUIRES: Port::flush() was called first, and `answered` is its result.
   void end_turn(Time at, bool heard_clients, size_t answered);
   Time deaf_until() const { return batching_.deaf_until(); }
@@ -173,9 +166,8 @@ class HostedGroup final : private Clock,
   Time node_deadline_ = kNever;
   Batching batching_;
   std::vector<Envelope> kept_;  // requests that batching_ holds back, in the order of their arrival
-  // How many forwarded client requests this node has answered in this iteration of the event loop.
-  // Each answered client may soon send another request. So the count helps `batching_` to estimate
-  // how many requests to wait for before the next disk write.
+  // How many forwarded requests this node has answered in this iteration of the event loop. It
+  // helps `batching_` to estimate how many clients may soon send another request.
   size_t forwarded_answer_count_ = 0;
   std::unique_ptr<RedisServer> redis_;  // null: not started yet, or Redis clients are not served
   std::unique_ptr<RecordsServer> records_;  // null: not started yet, or no records are served

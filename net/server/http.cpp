@@ -164,9 +164,8 @@ class HttpServer::Client final : private Watcher {
       return end();
     }
     answer_ = {};
-    // If `received_` already holds the client's next request, on_ready() must run again to handle
-    // it. Waiting for EPOLLIN could hang, because the client may have nothing more to send. So wait
-    // for EPOLLOUT instead: a socket is almost always writable, so on_ready() is called at once.
+    // If the next request is already in `received_`, EPOLLIN may never come. Wait for EPOLLOUT
+    // instead: a socket is almost always writable, so on_ready() runs again at once.
     watch(received_.empty() ? EPOLLIN : EPOLLOUT);
   }
 

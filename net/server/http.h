@@ -1,10 +1,5 @@
 // HttpServer: a small HTTP server on the event loop of a node. It serves the pages for monitoring
-// (--metrics-listen), and the API for storing and querying records with key=value labels
-// (--http-listen).
-//
-// A client can send several requests on one connection. The server reads the next request only when
-// the previous one was answered. It limits the number of connections and the size of each request,
-// so that strangers cannot fill the memory of the node.
+// (--metrics-listen), and the API for labelled records (--http-listen).
 #pragma once
 
 #include <cstddef>
@@ -43,13 +38,15 @@ struct HttpRequest {
   Permission permission = Permission::kAdminister;
 };
 
-// Parses the first request in `bytes` into `request`. Returns 200 on success, 0 if the request is
-// not complete yet, and otherwise the HTTP status code of the error.
-//
-// Sets `size` to the length of the request in bytes. Sets `keeps` to true if the client wants to
-// keep the connection open. Does not change `request.permission`.
+// Parses the first request in `bytes`. Returns 200 on success, 0 if the request is incomplete, and
+// otherwise the HTTP status code of the error. The outputs are:
+// - `request`: all fields except `permission`.
+// - `size`: the length of the request in bytes.
+// - `keeps`: true if the client wants to keep the connection open.
 int parse_http_request(std::string_view bytes, HttpRequest& request, size_t& size, bool& keeps);
 
+// Handles the requests on each connection one at a time. Limits the number of connections and the
+// size of each request, so that strangers cannot fill the node's memory.
 class HttpServer {
  public:
   // Called for each request. The handler must pass the number `client` to answer(), either during

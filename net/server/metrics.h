@@ -46,11 +46,11 @@ class LatencyHistogram {
 class Metrics {
  public:
   // Must be called for each request that arrives. `of_client` is false if another node has
-  // forwarded the request. `now` is a function that reads the clock. To save time, the clock is
-  // read only once per batch of requests, when the first request arrives.
+  // forwarded the request. `now` is a function that reads the clock.
   template <class Clock>
   void on_request(bool of_client, const Clock& now) {
     request_count_ += of_client;
+    // To save time, read the clock only for the first request of each batch.
     if (received_count_++ == 0) received_at_ = now();
   }
   // Updates the metrics from the state of `node`. Must be called after each step of the node.

@@ -38,10 +38,8 @@ constexpr std::string_view kRemedy =
 // The size of the signatures that prove_batch() creates. A signature is the first half of an
 // HMAC-SHA256. These 128 bits are enough to prevent guessing.
 constexpr size_t kProofBytes = 16;
-// A limit for rejecting absurd claims. To detect lost entries, a node asks its peers how many
-// writes its log once had. If its file came from an older release and had no signing key, it cannot
-// verify their answers (see is_proven()). It then ignores an answer that exceeds its own count by
-// more than this. No real log grows that much.
+// When is_proven() cannot check signatures, it rejects a batch number that exceeds this node's own
+// by more than this. No real log grows that much.
 constexpr uint64_t kUnprovenBatchesMax = uint64_t{1} << 48;
 
 // Returns a new secret key for the file.
@@ -97,6 +95,7 @@ bool has_node_file(const std::string& directory) {
 }
 
 std::string find_group_directory(const std::string& data, const std::string& group) {
+  // A process with one group uses `data` itself. With several groups, each has a subdirectory.
   const std::string own = data + "/" + group;
   return !has_node_file(data) && has_node_file(own) ? own : data;
 }
@@ -220,7 +219,10 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
   const bool same = identity.node_id == stored.node_id &&
                     identity.cluster_id == stored.cluster_id &&
                     identity.group_id == stored.group_id;
+  // The voters must be the same as at the first start, because nodes that disagree about them could
+  // elect two leaders.
   const std::vector<uint64_t> own(content_.voters().begin(), content_.voters().end());
+  // Skip this comparison if this node joined later, or if the group's members have changed.
   const bool were_added = own.empty() || content_.members_size() > 0;
   if (same && (were_added || own == voters)) return {};
   if (same) {
@@ -236,6 +238,8 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
 }
 
 std::string NodeFile::see_batch(uint64_t batch) {
+  // Save the first number at once, so that a lost log cannot be mistaken for one that was never
+  // written.
   const bool first = content_.batch() == 0 && batch > 0;
   if (!first) {
     content_.set_batch(std::max(content_.batch(), batch));
@@ -311,12 +315,15 @@ std::string NodeFile::prove_batch(uint64_t batch) const {
 }
 
 bool NodeFile::is_proven(uint64_t batch, std::string_view proof) const {
+  // If the key was created at this start, the peers may have nothing signed with it yet. Until the
+  // next restart, believe any number that is not absurdly high.
   if (!new_key_.empty()) return batch <= content_.batch() + kUnprovenBatchesMax;
   return proof.size() == kProofBytes &&
          CRYPTO_memcmp(prove_batch(batch).data(), proof.data(), kProofBytes) == 0;
 }
 
 std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
+  // If the peer joined the group later, its directory id comes from the list of members instead.
   if (peer_was_added || peer_directory_id(peer) != 0) return {};
   net::NodeFile content = content_;
   set_directory(content, peer, directory_id);
@@ -326,9 +333,8 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
 std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
-  // This node becomes the only member of its group, and must refuse all former members from now on
-  // (the `left_behind` list). The loop above misses a node whose addition is not committed yet.
-  // `members` comes from the log, so it includes such a node.
+  // The stored peers do not include a node whose addition is still uncommitted. `members` comes
+  // from the log and does, so add its nodes to `left_behind`, too.
   for (const Member& member : members) {
     const bool is_other = member.id != self.id && member.directory_id != 0;
     if (is_other) content.add_left_behind(member.directory_id);

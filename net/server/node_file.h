@@ -39,9 +39,8 @@ Member from_message(const net::Member& message);
 
 // Returns true if `directory` contains a file NODE.
 bool has_node_file(const std::string& directory);
-// Returns the directory that holds the files of `group`. A process with one group uses `data`
-// itself, and a process with several groups uses `data`/`group`. This function picks the directory
-// that contains a file named "NODE". If both or neither do, it returns `data`.
+// Returns the directory that holds the files of `group`: `data`/`group` if the file NODE exists
+// there and not in `data`, and otherwise `data`.
 std::string find_group_directory(const std::string& data, const std::string& group);
 
 class NodeFile {
@@ -51,22 +50,20 @@ class NodeFile {
   std::string load(const std::string& directory);
   bool exists() const { return content_.version() != 0; }
 
-  // Creates the file when a node starts for the first time. `voters` contains the ids of all nodes
-  // in the group, in ascending order. It is empty if the node will be added to a group that exists
-  // already. Returns an empty string on success, and otherwise an error message.
+  // Creates the file at a node's first start. Returns an empty string on success, and otherwise an
+  // error message.
+  //
+  // `voters` holds the ids of all nodes in the group, in ascending order. It is empty if this node
+  // will join an existing group.
   // REQUIRES: !exists().
   std::string create(const Identity& identity, const std::string& cluster, const std::string& group,
                      const std::vector<uint64_t>& voters);
-  // Deletes the file, to undo a first start that has failed. The next start then gives the data
-  // directory a new random id. A peer that knows the old id would refuse this node, so call this
-  // only if no peer has seen the old id.
+  // Deletes the file, to undo a failed first start.
+  // REQUIRES: no peer has seen the data directory's id. The next start chooses a new id, which such
+  // a peer would refuse.
   void remove();
-  // Checks that this data directory belongs to the node `identity`. Returns an empty string if so,
-  // and otherwise an error message.
-  //
-  // `voters` holds the node ids from the option --peers. They must be the same as at the first
-  // start, because nodes that disagree about the voters could elect two leaders. This check is
-  // skipped once the members of the group have been changed.
+  // Returns an empty string if this data directory belongs to the node `identity` and fits
+  // `voters`, the node ids from --peers. Otherwise, returns an error message.
   std::string check(const Identity& identity, const std::vector<uint64_t>& voters) const;
   // Returns the identity of the node that owns the data directory. It consists of the node's
   // cluster, group and id, and the directory's id.
@@ -94,26 +91,20 @@ class NodeFile {
   // REQUIRES: the list is committed, because the file cannot go back to an earlier list.
   std::string store_members(const MemberList& list);
 
-  // A batch is one write to the log, and batches are numbered from 1. Returns the highest batch
-  // number recorded for this node's log, or 0 if there is none. If the log on disk ends before this
-  // batch, it has lost entries.
+  // Returns how many writes (batches) this node's log is known to have had. If the log on disk has
+  // fewer, it has lost entries.
   uint64_t batch() const { return content_.batch(); }
-  // Records that this node's log has reached the batch number `batch`. Returns an empty string on
+  // Records that this node's log has reached the batch number `batch`. Only the first nonzero
+  // number is saved at once; later ones wait for store_batches(). Returns an empty string on
   // success, and otherwise an error message.
-  //
-  // The first nonzero number is saved to disk at once, so that a lost log cannot be mistaken for a
-  // log that was never written. Later numbers stay in memory until store_batches() is called.
   std::string see_batch(uint64_t batch);
-  // How many writes (batches) a peer's log has, according to the peer's last report. This node
-  // remembers the number for the peer, so that the peer can later notice if its log has shrunk. The
-  // peer signs the number (`proof`), so that nobody can fool it with a made-up one.
+  // A peer's report of how many writes (batches) its log has. This node stores the report and sends
+  // it back on reconnecting, so that the peer can notice if its log has shrunk.
   struct PeerBatch {
     uint64_t number = 0;  // 0: no number is known
-    std::string proof;
+    std::string proof;    // the peer's signature, which shows that the number is not made up
   };
-  // Returns how many writes a peer's log had at its last report. `directory_id` is the id of that
-  // peer's data directory. This node tells the peer the number when it reconnects. If the peer's
-  // log now has fewer writes, the peer knows that it has lost entries.
+  // Returns the last report of the peer whose data directory has the id `directory_id`.
   PeerBatch peer_batch(uint64_t directory_id) const;
   // Remembers `batch`, a peer's newest report on the number of writes to its log. `directory_id` is
   // the id of that peer's data directory. Does nothing if no known peer has this id.
@@ -122,21 +113,17 @@ class NodeFile {
   // counts later reveal if this node or a peer has lost entries. Returns an empty string on
   // success, and otherwise an error message.
   std::string store_batches();
-  // Like store_batches(), but writes the file in the background, so that a slow disk does not block
-  // the node. Does nothing if the previous call is still writing. Returns an error message if the
-  // previous call's write has failed, and otherwise an empty string.
+  // Like store_batches(), but writes in the background, so that a slow disk does not block the
+  // node. Skips the write if the previous one is unfinished. A failed write is reported by the next
+  // call.
   std::string begin_storing_batches();
 
-  // Returns this node's signature for `batch`, the number of writes to its log. Peers store the
-  // signed number, and send it back when this node reconnects. If the log then has fewer writes, it
-  // has lost entries. The signature proves that the peer has not made the number up.
+  // Returns this node's signature for `batch`, the number of writes to its log. Peers store both
+  // and send them back later. The signature keeps them from making a number up.
   // REQUIRES: exists()
   std::string prove_batch(uint64_t batch) const;
-  // Returns true if this node can believe a peer that says "your log once had `batch` writes". The
-  // peer must show `proof`, the signature that this node gave it earlier (see prove_batch()).
-  //
-  // If the loaded file had no signing key (`new_key_`), peers may have no valid proof. Until the
-  // next restart, the node then believes any number that is not absurdly high.
+  // Returns true if this node can believe the batch number that a peer has sent back. `proof` must
+  // be the signature from prove_batch(), except while `new_key_` is set.
   // REQUIRES: exists()
   bool is_proven(uint64_t batch, std::string_view proof) const;
 
@@ -148,25 +135,18 @@ class NodeFile {
   // Returns true if this node was started with --join and still waits to become a voter. It waits
   // until store_members() has saved a list of members in which this node is a voter.
   bool waits() const;
-  // Returns true if this node may accept `peer`. `directory_id` is the random id of the peer's data
-  // directory. An unexpected id is refused: the peer has lost its data and may have forgotten its
-  // votes. `peer_was_added` is true if the peer is not an original member. Its expected id then
-  // comes from the list of members. accepts_directory() in core/raft/members.h has the exact rules.
+  // Returns true if this node may accept `peer` with the data directory `directory_id`.
+  // `peer_was_added` is true if the peer is not an original member. The rules and their reasons are
+  // at accepts_directory() in core/raft/members.h.
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
-  // Remembers the id of a peer's data directory when this node first meets the peer. A different id
-  // later reveals that the peer has lost its data. Call this after accepting the peer's handshake.
-  // Returns an empty string on success, and otherwise an error message.
-  //
-  // Does nothing if `peer_was_added` is true. Such a peer joined the group later, and its directory
-  // id was recorded in the list of members at that time.
+  // Remembers the id of a peer's data directory at the first meeting, to detect later if the peer
+  // has lost its data. Call this after accepting the peer's handshake. Returns an empty string on
+  // success, and otherwise an error message.
   std::string remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);
 
-  // Rewrites the file so that this node, `self`, is the only member of its group.
-  // `tallyctl unsafe-recover` does this after a majority of the nodes was lost.
-  //
-  // `members` is the group's old list of members, read from the log. From now on, this node refuses
-  // the other nodes in the list. Returns an empty string on success, and otherwise an error
-  // message.
+  // Makes this node, `self`, the only member of its group, for `tallyctl unsafe-recover`. From now
+  // on, it refuses the other `members`, which the caller has read from the log. Returns an empty
+  // string on success, and otherwise an error message.
   std::string leave_others(const Member& self, const std::vector<Member>& members);
   // Returns true if `tallyctl unsafe-recover` has removed the node with this data directory from
   // the group (see leave_others()).
@@ -182,11 +162,8 @@ class NodeFile {
   // These numbers change often and are saved only from time to time, so they may be newer here than
   // on disk.
   net::NodeFile content_;
-  // A newly generated secret key for prove_batch(). It is set only if the loaded file came from an
-  // older release and had no key. store_batches() saves the key.
-  //
-  // While this is set, is_proven() does not check signatures, because the peers may not have
-  // received anything signed with the new key yet.
+  // A new secret key for prove_batch(), set only if the file NODE came from an older release and
+  // had no key. store_batches() saves it.
   std::string new_key_;
   std::future<std::string> storing_;  // the result of the last begin_storing_batches()
 };

@@ -154,12 +154,8 @@ std::string Server::start() {
   return error;
 }
 
-// Makes sure that other computers cannot open unencrypted connections to this node. If the node
-// uses TLS, loads the certificates. Otherwise, returns an error message if a port is reachable from
-// other computers. The option --insecure allows unencrypted connections and turns this error off.
-//
-// The monitoring port (--metrics-listen) is not checked, because it is read-only and shows only
-// numbers and node ids. So remote monitoring does not need --insecure.
+// Loads the TLS certificates, if there are any. Returns an error message if other computers could
+// connect without TLS, unless the option --insecure allows this.
 std::string Server::secure_ports() {
   if (!options_.tls.empty()) {
     credentials_ = std::make_unique<TlsCredentials>(options_.tls, options_.cluster, options_.id);
@@ -167,6 +163,8 @@ std::string Server::secure_ports() {
     if (!error.empty()) return "--tls: " + error;
     if (!options_.insecure) return {};
   }
+  // The monitoring port (--metrics-listen) is left out, because it is read-only and shows only
+  // numbers and node ids. So remote monitoring does not need --insecure.
   std::vector<std::string> addresses;
   addresses.push_back(listen_address(options_));
   if (!options_.redis_listen.empty()) addresses.push_back(redis_listen_address(options_));
@@ -280,9 +278,8 @@ std::string Server::listen() {
   return error.empty() ? error : "--metrics-listen: " + error;
 }
 
-// Tries to connect to every peer before the node starts, and waits no longer than kAskPeersMax for
-// their answers. The answers reveal whether this node's disk was wiped or restored from an old
-// backup. Returns an empty string if the node may start, and otherwise the reason why it must not.
+// Asks the peers whether this node's disk was wiped or restored from an old backup. Returns an
+// empty string if the node may start, and otherwise the reason why it must not.
 std::string Server::ask_peers() {
   const Time until = monotonic_now() + kAskPeersMax;
   for (;;) {
@@ -317,48 +314,43 @@ std::string Server::start_nodes() {
 
 // ---- One iteration of the event loop ----
 
-// Runs one iteration of the event loop: waits for events, lets each Raft group do its work, and
-// sends the messages of all groups together. Returns false if this thread must leave the loop:
-// - a group has failed, or
-// - a slow disk sync blocked this thread, and a standby thread now runs the loop (see LoopThreads).
+// Runs one iteration of the event loop. Returns false if this thread must leave the loop, because a
+// group has failed or a standby thread has taken over (see sync()).
 bool Server::turn() {
   Loop& loop = attended();
   const bool hears_clients = &loop == &clients_loop_;
   Time deadline = std::min(port_->deadline(), hears_clients ? kNever : deaf_until());
   for (const auto& group : groups_) deadline = std::min(deadline, group->deadline(hears_clients));
   const bool had_events = loop.turn(deadline);
+  // Each group handles all its new messages together. So even many requests need at most one write
+  // to each Raft log, and one send on each connection.
   const Time at = monotonic_now();
   port_->on_time(at);
   for (const auto& group : groups_) {
     group->begin_turn(at, had_events);
     if (!group->failure().empty()) return false;
   }
+  // Send the messages of all groups together.
   const size_t answered = port_->flush();
   for (const auto& group : groups_) group->end_turn(at, hears_clients, answered);
   return sync();
 }
 
-// Returns the time until which the server does not read from clients. This pause lets their
-// requests accumulate into a larger batch (net/server/batching.h). If the server runs several Raft
-// groups, it takes the shortest of their pauses, so that no group delays the clients of another.
+// Returns the time until which the server does not read from clients, so that their requests form a
+// larger batch (net/server/batching.h).
 Time Server::deaf_until() const {
   Time until = kNever;
+  // Take the shortest pause, so that no group delays the clients of another.
   for (const auto& group : groups_) until = std::min(until, group->deaf_until());
   return until;
 }
 
-// Returns the event loop to run now:
-// - Normally `clients_loop_`, which watches the sockets of clients in addition to everything else.
-// - `loop_`, which watches everything except clients, while the server pauses reading from clients.
-//   The pause lets their requests pile up into a larger batch.
+// Returns the event loop to run now: normally `clients_loop_`, which watches everything. While
+// reading from clients is paused, returns `loop_`, which leaves out their sockets.
 Loop& Server::attended() { return monotonic_now() < deaf_until() ? loop_ : clients_loop_; }
 
-// Starts the disk syncs that the groups have asked for. Worker threads normally execute them. But
-// if the event loop is idle and the disk is fast, the loop's own thread executes one sync, which
-// saves two context switches.
-//
-// Returns false if that sync took so long that a standby thread now runs the event loop. The
-// calling thread must then leave the loop.
+// Starts the disk syncs that the groups have asked for. Returns false if a sync blocked this thread
+// so long that a standby thread took over the event loop. The caller must then leave the loop.
 bool Server::sync() {
   // Several Raft groups may have a disk sync waiting, but this thread can execute only one at a
   // time. So keep one sync (any will do) for this thread, and pass the others to worker threads.
@@ -370,6 +362,8 @@ bool Server::sync() {
   }
   if (disk == nullptr) return true;
   const Time begun = monotonic_now();
+  // Worker threads normally execute syncs. But if the event loop is idle and the disk is fast, this
+  // thread does it, which saves two context switches.
   if (begun < sync_here_from_ || !loop_threads_.may_block() || attended().has_ready()) {
     disk->release_sync();
     return true;

@@ -1,10 +1,6 @@
 // Server: the process of a node in a real cluster. One process can take part in several independent
 // Raft groups (net/server/hosted_group.h). Server owns what the groups share: the event loop, the
 // port with its connections, the certificates and the logger.
-//
-// In each iteration of the event loop, the groups handle all messages that have arrived since the
-// last iteration. They handle them together, so an iteration needs at most one write to each Raft
-// log, and one send on each connection, no matter how many requests have arrived.
 #pragma once
 
 #include <cstdint>

@@ -14,7 +14,9 @@
 namespace tally {
 namespace {
 
+// The longest burst of lines that event() writes.
 constexpr double kEventsAtOnce = 10;
+// The highest average rate at which event() writes lines.
 constexpr double kEventsPerSecond = 5;
 // The maximum length of a line. Stderr may be a pipe, and a writable pipe is only guaranteed to
 // accept this many bytes without blocking. A longer write could block the node.
@@ -64,6 +66,7 @@ void Logger::event(std::string_view text) {
   }
   allowed_at_ = now;
   if (allowance_ < 1) {
+    // Drop the line. A later line will say how many were dropped.
     ++untold_count_;
     return;
   }

@@ -25,10 +25,8 @@ class Logger {
   // Writes a line such as "2026-01-31T12:00:00.000Z info node=1 text". Lines of more than 4 KiB are
   // truncated.
   void line(std::string_view level, std::string_view text);
-  // Writes an "info" line, unless too many have been written lately. The limit is five lines per
-  // second on average, with bursts of up to ten. Lines beyond the limit are dropped, and a later
-  // line says how many. Use this function for events that clients can cause as often as they like,
-  // such as failed connections.
+  // Writes an "info" line, but drops it if there have been more than about five per second. Use
+  // this for events that clients can cause at will, such as failed connections.
   void event(std::string_view text);
 
  private:

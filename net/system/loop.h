@@ -1,10 +1,7 @@
-// Loop: an event loop based on epoll, and the monotonic clock.
+// Loop: an event loop based on epoll. This file also provides the monotonic clock.
 //
 // One thread calls turn() repeatedly. On this thread, a node executes its steps, uses its sockets,
 // and is notified of completed disk operations.
-//
-// The loop has no timers. Instead, each part of a node reports the next time at which it has
-// something to do, and the caller passes the earliest of these times to turn().
 #pragma once
 
 #include <sys/epoll.h>
@@ -54,9 +51,10 @@ class Loop final : private Watcher {
   // REQUIRES: `fd` is being watched.
   void forget(int fd, const Watcher& watcher);
 
-  // Executes one iteration of the event loop: waits until a file descriptor is ready or the time
-  // `deadline` is reached, and notifies the watchers of all ready file descriptors. Returns false
-  // if no file descriptor was ready.
+  // Waits until a file descriptor is ready or `deadline` is reached, and notifies the watchers of
+  // all ready file descriptors. Returns false if none was ready.
+  //
+  // The loop has no timers, so pass the earliest time at which any part of the node has work to do.
   bool turn(Time deadline);
   // Returns true if a file descriptor is ready now. Does not notify its watcher: the next turn()
   // does this.

@@ -28,11 +28,8 @@ void LoopThreads::drive(const std::function<bool()>& turn) {
   }
 }
 
-// Of the two threads, one runs the event loop, and the other stands by in this function. The
-// standby thread waits for `patience_`, and then acts:
-// - If one blocking call lasted all that time, the standby thread takes over the event loop.
-// - If a new blocking call began meanwhile, the standby thread returns, and then stands by again.
-// - Otherwise, it sleeps until the next blocking call begins, to avoid needless wake-ups.
+// Watches the other thread while it runs the event loop, and takes the loop over if that thread is
+// stuck. The caller calls this function again for as long as this thread is the standby.
 void LoopThreads::stand_by(std::unique_lock<std::mutex>& lock) {
   standing_by_ = true;
   const uint64_t before = away_count_;
@@ -44,6 +41,7 @@ void LoopThreads::stand_by(std::unique_lock<std::mutex>& lock) {
     driver_ = std::this_thread::get_id();
     away_ = false;
   } else if (away_count_ == before) {
+    // No blocking call began during the wait. Sleep until one does, to avoid needless wake-ups.
     sleeps_ = true;
     changed_.wait(lock, [&] { return ended_ || away_; });
     sleeps_ = false;

@@ -32,10 +32,9 @@ class LoopThreads {
   // threads have finished.
   void run(const std::function<bool()>& turn);
 
-  // Executes a blocking call, such as a disk sync, on this thread. Meanwhile, a second thread
-  // stands by. If the call takes too long, the second thread takes over the event loop, and this
-  // function returns false. The caller must then end its iteration without accessing any data of
-  // the loop.
+  // Executes a blocking call on this thread. Returns false if the call took so long that the other
+  // thread took over the event loop. The caller must then end its iteration without touching the
+  // loop's data.
   // REQUIRES: called from the callback that was passed to run(), and may_block() returns true.
   bool block(const std::function<void()>& block);
   // Returns true if a second thread is ready to take over the event loop. Only then may the calling

@@ -1,9 +1,5 @@
-// Permission: what a client is allowed to do, and the table of the permissions that Tally's own
-// commands need.
-//
-// The commands of the Redis port use the same permissions, but have their own table
-// (net/redis/command_table.cpp). net/README.md shows both tables, and a test checks that it is up
-// to date.
+// Permission: what a client is allowed to do. Tally's own protocol and the Redis port use the same
+// permissions.
 #pragma once
 
 #include <cstddef>
@@ -38,6 +34,8 @@ struct NativeCommandRow {
   Permission needs;
   std::string_view used_by;  // the subcommands of tallyctl that need this command
 };
+// The permission that each command needs. Redis commands have their own table
+// (net/redis/command_table.cpp). A test checks that net/README.md matches both tables.
 inline constexpr NativeCommandRow kNativeCommands[] = {
     {NativeCommand::kQuery, Permission::kRead, "get, counters, query, select"},
     {NativeCommand::kStatus, Permission::kRead, "status, watch, members"},

@@ -307,6 +307,7 @@ void PosixDisk::on_ready(uint32_t /*events*/) {
   uint64_t count = 0;
   CHECK(::read(event_fd_, &count, sizeof(count)) == sizeof(count) || errno == EAGAIN, "{}",
         errno_text("read"));
+  // A worker thread has completed an operation, and has woken the event loop to report it.
   deliver();
 }
 
@@ -346,15 +347,14 @@ void PosixDisk::work() {
   }
 }
 
-// Marks the disk operation `call` as done, and queues its `status` in done_ for the event loop to
-// report. If `tell` is true, also wakes the event loop.
-//
-// Marking and queuing happen under one lock. Otherwise, the next operation on the same file could
-// start as soon as `call` is marked, and get its status into the queue first.
+// Marks `call` as done, and queues its `status` for the event loop to report. If `tell` is true,
+// also wakes the event loop.
 void PosixDisk::finish(Call& call, DiskStatus status, bool tell) {
   bool more = false;
   {
     const std::lock_guard lock(mutex_);
+    // Queue the status and mark the call under the same lock. Otherwise, the next operation on this
+    // file could start in between, and queue its status first.
     done_.push_back({call.token, status});
     call.done = true;
     while (!calls_.empty() && calls_.front().done) calls_.pop_front();
@@ -367,9 +367,7 @@ void PosixDisk::finish(Call& call, DiskStatus status, bool tell) {
   if (more) work_.notify_one();
 }
 
-// Returns the first operation that can start now, or null if there is none. Operations on the same
-// file must run in order. So must all operations on the directory: creating, renaming or removing a
-// file, and syncing the directory.
+// Returns the first operation that can start now, or null if there is none.
 // REQUIRES: mutex_ is locked.
 PosixDisk::Call* PosixDisk::next_call() {
   const auto changes_names = [](const Call& call) {
@@ -383,6 +381,7 @@ PosixDisk::Call* PosixDisk::next_call() {
   for (size_t i = 0; i < calls_.size(); ++i) {
     Call& call = calls_[i];
     if (call.running || call.done) continue;
+    // Operations on the same file must run in order, and so must all operations on the directory.
     bool held_up = false;
     for (size_t before = 0; before < i && !held_up; ++before) {
       const Call& other = calls_[before];

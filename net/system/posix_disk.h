@@ -78,9 +78,8 @@ class PosixDisk final : public Disk, private Watcher {
   // Calls DiskClient::on_disk_done() for every completed operation. Returns false if there were
   // none.
   //
-  // Call this after every step of the node that may have written something: small writes complete
-  // on the calling thread, and nothing else reports them promptly. Operations on worker threads
-  // need no such call, because they wake the event loop, which then calls this function.
+  // Call this after every step of the node that may have written something, because small writes do
+  // not wake the event loop.
   // REQUIRES: not called within DiskClient::on_disk_done().
   bool deliver();
 
@@ -99,11 +98,8 @@ class PosixDisk final : public Disk, private Watcher {
   // Lets a worker thread execute the held-back sync (see hold_syncs()).
   // REQUIRES: has_held_sync().
   void release_sync();
-  // Executes the held-back sync (see hold_syncs()) on the calling thread, and blocks until it is
-  // done. The DiskClient gets the result later, at the next call of deliver().
-  //
-  // If the sync takes too long, `threads` moves the event loop to a standby thread, and this
-  // function returns false.
+  // Executes the held-back sync on the calling thread. The next deliver() reports the result.
+  // Returns false if the sync took so long that another thread took over the event loop.
   // REQUIRES: has_held_sync() and threads.may_block(). The calling thread runs the event loop.
   bool sync_here(LoopThreads& threads);
   // Returns true if a disk operation has completed on the event loop's own thread, and has not been

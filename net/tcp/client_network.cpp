@@ -32,6 +32,8 @@ void ClientNetwork::set_node(const PeerAddress& node) {
                            [&](const Link& each) { return each.id == node.id; });
   if (link == links_.end()) {
     ConnectionOwner& self = *this;
+    // This can reallocate links_. That would be unsafe during a callback of the owner, because the
+    // code that makes the callback still uses the vector.
     links_.emplace_back();
     link = std::prev(links_.end());
     link->id = node.id;

@@ -29,11 +29,10 @@ class ClientNetworkOwner {
  public:
   virtual ~ClientNetworkOwner() = default;
   virtual void on_response(NodeId from, const ClientResponse& response) = 0;
-  // Called when the connection to `node` has broken or could not be opened. Requests that are still
-  // waiting for this node will never be answered.
-  // - `why` explains the failure to the user. It is empty if the client did not even try to
-  //   connect, because its last attempt was too recent.
-  // - `maybe_arrived` is true if the node may have executed some of the waiting requests.
+  // Called when the connection to `node` has broken or could not be opened. Pending requests to
+  // this node will never be answered.
+  // - `why`: an error message. Empty if the last attempt to connect was too recent to try again.
+  // - `maybe_arrived`: the node may have executed some of the pending requests.
   virtual void on_node_broken(NodeId node, const std::string& why, bool maybe_arrived) = 0;
   // Called when a node sends a NetMessage, such as its status or its answer to an administrator's
   // command (see net/tcp/frame.h). Not called for the answer to the handshake.
@@ -50,10 +49,8 @@ class ClientNetwork final : private ConnectionOwner {
                 const std::vector<PeerAddress>& nodes, const TlsCredentials* credentials,
                 ClientNetworkOwner& owner);
 
-  // Adds a node. If the node is already known, only its address changes, and the next connection
-  // uses the new address.
-  // Do not call this from a callback of ClientNetworkOwner. Adding a node can reallocate the list
-  // of nodes, which this class is still using during the callback.
+  // Adds a node, or changes the address that the next connection to a known node will use.
+  // REQUIRES: not called from a callback of ClientNetworkOwner.
   void set_node(const PeerAddress& node);
 
   void send(NodeId to, ClientRequest&& request);

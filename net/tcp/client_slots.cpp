@@ -26,6 +26,8 @@ Origin origin_of(int fd) {
   uint32_t v4 = 0;
   std::memcpy(&v4, v6.s6_addr + 12, sizeof(v4));
   if (IN6_IS_ADDR_V4MAPPED(&v6)) return Origin(ntohl(v4));
+  // Use only the first half of an IPv6 address, because a computer can usually choose the second
+  // half freely.
   uint64_t network = 0;
   std::memcpy(&network, v6.s6_addr, sizeof(network));
   return Origin(be64toh(network));
@@ -36,14 +38,15 @@ ClientSlots::Room ClientSlots::find_room(Origin origin) const {
   const size_t own_count = own == holders_.end() ? 0 : own->second.connections.size();
   if (per_origin_max_ > 0 && own_count >= per_origin_max_) return {};
   if (count_ < count_max_) return {.found = true, .displaced = {}};
+  // There is no room, so try to take a connection from the IP address that has the most.
   const auto most =
       std::max_element(holders_.begin(), holders_.end(), [](const auto& a, const auto& b) {
         return a.second.connections.size() < b.second.connections.size();
       });
-  // There is no room, so close a connection of the IP address that has the most. That address must
-  // have at least two connections more than the new client's address. Otherwise, two addresses with
-  // 5 and 4 connections could keep taking a connection from each other.
+  // That address must have at least two connections more than the new client's address. Otherwise,
+  // two addresses with 5 and 4 connections could keep taking one from each other.
   if (most == holders_.end() || most->second.connections.size() < own_count + 2) return {};
+  // The address loses the connection that has been silent the longest.
   return {.found = true, .displaced = most->second.connections.front()};
 }
 

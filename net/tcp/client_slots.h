@@ -1,9 +1,7 @@
-// ClientSlots shares a limited number of connections fairly among the IP addresses of clients, so
-// that an attacker cannot keep others out by opening many connections.
+// ClientSlots shares a limited number of connections fairly among client IP addresses, so that an
+// attacker cannot keep others out by opening many connections.
 //
-// While the limit is not reached, a single address may open many connections. Once it is reached, a
-// new client can take a connection away from the address that has the most. That address loses the
-// connection that has been silent for the longest time.
+// When all slots are in use, a new client can take one from the address that has the most.
 #pragma once
 
 #include <cstddef>
@@ -16,9 +14,8 @@
 
 namespace tally {
 
-// Returns the IP address of the client that is connected to `fd`. For IPv6, only the first half of
-// the address counts, because a computer can usually choose the second half freely. Returns 0 if
-// `fd` is not a connected TCP socket.
+// Returns the IP address of the client on `fd` (for IPv6, only its first half). Returns 0 if `fd`
+// is not a connected TCP socket.
 Origin origin_of(int fd);
 
 class ClientSlots {
@@ -49,8 +46,7 @@ class ClientSlots {
       : count_max_(count_max), per_origin_max_(per_origin_max) {}
 
   Room find_room(Origin origin) const;
-  // Registers a new connection, so that it counts towards the limits on connections. `connection`
-  // is the caller's id for it. Fills in `slot`, which the caller keeps for touch() and leave().
+  // Gives a slot to the connection with the id `connection`, and fills in `slot`.
   // REQUIRES: find_room(origin) has found room, and the caller has called leave() for the displaced
   // connection, if any.
   void enter(uint64_t connection, Origin origin, Slot& slot);

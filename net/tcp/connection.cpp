@@ -51,9 +51,8 @@ Addresses resolve(const std::string& address, int flags, std::string& error) {
   return Addresses(list);
 }
 
-// If sent data is not acknowledged within this time, the connection is closed, so that the program
-// can open a new one. Without this limit, TCP would wait longer and longer before it sends lost
-// packets again. After a network failure, that could delay the connection for minutes.
+// A connection is closed if sent data stays unacknowledged for this long. Reconnecting is faster
+// than waiting for TCP, whose retries can be minutes apart after a network failure.
 constexpr int kUnacknowledgedMs = 2000;
 // After a connection was idle for this many seconds, TCP starts to check whether the other computer
 // is still there.
@@ -79,8 +78,10 @@ int begin_to_connect(const addrinfo& to) {
 }  // namespace
 
 void set_stream_options(int fd, int unacknowledged_ms) {
+  // Send small messages without delay.
   set_option(fd, IPPROTO_TCP, TCP_NODELAY);
   if (unacknowledged_ms > 0) set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, unacknowledged_ms);
+  // Keep-alive packets detect a dead connection even while it is idle.
   set_option(fd, SOL_SOCKET, SO_KEEPALIVE);
   set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, kKeepAliveSeconds);
 }
@@ -169,9 +170,8 @@ std::string remote_address(int fd) { return address_text(fd, getpeername); }
 
 std::string Connection::address() const { return remote_address(fd_); }
 
-// The result of looking up a host name. The lookup runs in its own thread, because it may block for
-// seconds. The connection may be closed before the lookup ends, so the connection and the thread
-// share the ownership of this object.
+// The result of looking up a host name. The connection and the lookup thread share ownership of it,
+// because the connection may be closed before the lookup ends.
 struct Connection::Lookup {
   std::atomic<bool> done = false;  // the thread has finished, and no longer accesses this object
   Addresses list;
@@ -202,19 +202,20 @@ std::string Connection::connect(const std::string& address, TlsTarget tls) {
   return {};
 }
 
-// Looks up the host name of `address` in a new thread, so that the event loop is not blocked.
-// Meanwhile, this connection watches a pipe instead of a socket. When the thread has finished, it
-// closes its end of the pipe, which wakes the event loop.
+// Looks up the host name of `address` in a new thread, because a lookup could block the event loop
+// for seconds.
 std::string Connection::look_up(const std::string& address) {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) return errno_text("pipe");
   lookup_ = std::make_shared<Lookup>();
+  // During the lookup, this connection watches a pipe instead of a socket.
   begin(ends[0], 0);
   try {
     std::thread([lookup = lookup_, address, end = ends[1]] {
       lookup->list = resolve(address, 0, lookup->error);
       lookup->next = lookup->list.get();
       lookup->done = true;
+      // Closing this end of the pipe wakes the event loop.
       ::close(end);
     }).detach();
   } catch (const std::system_error& error) {
@@ -335,9 +336,8 @@ bool Connection::flush() {
     want(EPOLLIN);
     return true;
   }
-  // Remove the sent bytes only when they fill more than half of the buffer. Removing them moves all
-  // remaining bytes to the front, which would be too slow after every send. This way, each byte is
-  // moved at most once on average.
+  // Removing the sent bytes moves all the others, which is too slow to do after every send. Wait
+  // until half of the buffer is sent, so that each byte moves at most once on average.
   if (out_begin_ > out_.size() / 2) {
     out_.erase(0, out_begin_);
     out_begin_ = 0;

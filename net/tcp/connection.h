@@ -207,9 +207,8 @@ int connect_to(const std::string& address, std::string& error);
 bool is_loopback(const std::string& address);
 // Returns a non-blocking socket that listens on `address`. On failure, returns -1 and sets `error`.
 int listen_on(const std::string& address, std::string& error);
-// Configures a TCP socket to send small messages without delay (TCP_NODELAY), and to detect a dead
-// connection with keep-alive packets. The connection is also closed if sent data is not
-// acknowledged within `unacknowledged_ms` milliseconds. Pass 0 to use the system's default timeout.
+// Turns on TCP_NODELAY and keep-alive for a socket. The connection will close if sent data stays
+// unacknowledged for `unacknowledged_ms` milliseconds (0: the system's default).
 void set_stream_options(int fd, int unacknowledged_ms);
 // Returns the local address of the socket `fd`, such as "127.0.0.1:41234".
 std::string local_address(int fd);

@@ -1,11 +1,8 @@
 // Net frames carry the messages that are not part of Raft, such as the handshake, status requests
-// and administrator commands. Raft messages and client requests use another kind of frame
-// (core/wire/codec.h). Both kinds are sent on the same connections.
+// and administrator commands (net/tcp/net.proto). net/README.md describes the format.
 //
-// A net frame consists of a header of 24 bytes and a NetMessage (net/tcp/net.proto). The header
-// contains the magic bytes "TLNT", a version, the payload size, some reserved bytes and a checksum.
-// The receiver recognises the kind of a frame by the magic bytes. net/README.md describes the
-// format in detail.
+// Raft messages and client requests travel on the same connections, but in another kind of frame
+// (core/wire/codec.h).
 #pragma once
 
 #include <cstddef>
@@ -19,6 +16,8 @@
 namespace tally {
 
 inline constexpr uint16_t kNetVersion = 1;
+// A net frame is a header followed by a NetMessage. The header holds the marker "TLNT", a version,
+// the payload size, reserved bytes and a checksum.
 inline constexpr size_t kNetHeaderBytes = 24;
 inline constexpr size_t kNetPayloadBytesMax = size_t{64} << 10;
 
@@ -30,10 +29,11 @@ void encode_net_frame(const net::NetMessage& message, std::string& out);
 // Also returns true for an incomplete marker such as "TL", because the rest may still arrive.
 bool is_net_frame(std::string_view bytes);
 
-// Decodes the net frame at the beginning of `bytes`. If it returns kOk, `out` is the message, and
-// `consumed` is the size of the frame. If it returns kNeedMore, a part of the frame has not been
-// received yet. Any other result is an error, and `error` is set to a message. The connection must
-// then be closed, because the beginning of the next frame cannot be found.
+// Decodes the net frame at the beginning of `bytes`. Returns:
+// - kOk: `out` is the message, and `consumed` is the size of the frame.
+// - kNeedMore: the frame is still incomplete.
+// - Anything else: `error` says what is wrong. Close the connection, because the start of the next
+//   frame cannot be found.
 FrameStatus decode_net_frame(std::string_view bytes, net::NetMessage& out, size_t& consumed,
                              std::string& error);
 

@@ -5,8 +5,7 @@
 namespace tally {
 namespace {
 
-// The minimum time between two checks for expired sessions of the same IP address. The node makes
-// this check when the address has reached its limit of sessions. Each check takes about a
+// The minimum time between two checks for expired sessions of one IP address. A check takes about a
 // millisecond, which is too slow to repeat for every request.
 constexpr Duration kCountInterval = std::chrono::seconds(1);
 constexpr size_t kSlack = 1024;
@@ -16,6 +15,7 @@ constexpr size_t kSlack = 1024;
 std::string HeldSessions::ask(Origin origin, Time now) {
   Holder& holder = holders_[origin.value()];
   const auto is_full = [&] { return holder.sessions.size() + holder.asking_count >= count_max_; };
+  // If the address is at its limit, check whether some of its sessions have expired.
   if (is_full() && now >= holder.count_at) {
     forget_ended(holder);
     holder.count_at = now + kCountInterval;

@@ -1,11 +1,7 @@
 // HeldSessions: limits the number of open sessions per client IP address.
 //
-// The number of sessions in a cluster is limited, and a session stays open for minutes after its
-// client has disconnected. Without a limit for each address, a single attacker could open so many
-// sessions that no other client could get one.
-//
-// Each node counts only the sessions that clients have opened through it. Internal sessions, such
-// as those of the node's own Redis server, are not counted.
+// A cluster allows only so many sessions, and each stays open for minutes after its client
+// disconnects. Without a limit per address, one attacker could take them all.
 #pragma once
 
 #include <cstdint>
@@ -20,6 +16,8 @@
 
 namespace tally {
 
+// Counts only the sessions that clients have opened through this node. Internal sessions, such as
+// those of the node's own Redis server, do not count.
 class HeldSessions {
  public:
   // Returns true if a session is still open. The session is identified by the log entry that opened

@@ -70,6 +70,8 @@ void Listener::on_ready(uint32_t /*events*/) {
       continue;
     }
     if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
+      // The process is out of file descriptors or memory. The socket stays ready, so the event loop
+      // would spin. Stop watching the socket for a short time.
       pause(kResourcesRetry);
     }
     return;

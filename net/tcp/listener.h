@@ -1,9 +1,4 @@
-// Listener: a TCP socket that listens for new connections, accepts them, and passes them to its
-// owner.
-//
-// If the process has no free file descriptors or no memory, it cannot accept waiting connections.
-// The socket would stay ready, and the event loop would wake up again and again without being able
-// to do anything. So in this case, the listener stops watching the socket for a short time.
+// Listener: accepts new TCP connections, and passes them to its owner.
 #pragma once
 
 #include <functional>

@@ -10,9 +10,8 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// The node limits how many new connections may be waiting to complete their handshake. The limit is
-// this number plus the number of clients for which the node still has room, so that many clients
-// can connect at once. Above the limit, the node closes the oldest waiting connection.
+// How many connections may wait for their handshake. The node allows one more for each free client
+// slot, so that many clients can connect at once.
 constexpr size_t kStrangersMin = 128;
 // A new connection has at least this much time to send its handshake, before the node may close it
 // to make room for others. This is enough for real clients, because they send their handshake
@@ -76,6 +75,7 @@ Time Port::deadline() const {
 }
 
 void Port::prefer(const Connection& connection) {
+  // Without TLS, the peer has not proven who it is, so it gets no priority.
   if (connection.stream().has_tls()) config_.credentials->add_node_origin(connection.origin());
 }
 
@@ -110,11 +110,10 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
   Inbound* inbound = find_inbound(envelope.to.value());
   if (inbound == nullptr || !inbound->connection->is_open()) return;
   if (!inbound->dirty && !dirty_.empty()) {
-    // The node usually queues all answers for one client before it turns to the next. It has just
-    // turned to a new client, so the previous client's queue is probably complete. If that queue is
-    // long, send it now instead of at the end of the event loop's iteration. The previous client
-    // can then work while the node answers the others.
+    // The node has turned to a new client, so it is probably done with the previous one.
     const auto previous = inbound_.find(dirty_.back());
+    // If the previous client has many answers queued, send them now. That client can then work
+    // while the node answers the others.
     if (previous != inbound_.end() && previous->second.connection->queued_bytes() >= kEarlyBytes) {
       previous->second.connection->send_early();
     }
@@ -236,6 +235,7 @@ void Port::expel(Inbound& inbound, std::string_view why) {
 // ---- Outbound: the connections that this node opens to its peers ----
 
 Port::Outbound& Port::join(uint64_t group_id, const PortUser::Route& route, std::string& error) {
+  // Groups with the same route share one connection.
   for (auto& [tag, outbound] : outbound_) {
     if (outbound.route != route || !outbound.connection->is_open()) continue;
     outbound.groups.insert(group_id);
@@ -268,6 +268,7 @@ void Port::on_connected(Connection& connection) {
 // ---- Inbound: the connections that peers and clients have opened to this node ----
 
 void Port::accept(int fd) {
+  // If too many connections are waiting for their handshake, close the oldest one.
   if (strangers_.size() >= kStrangersMin + slots_.free_count()) {
     on_event_("connection closed: it has sent no handshake, and others need its place");
     Inbound& oldest = inbound_.at(*strangers_.begin());
@@ -287,11 +288,11 @@ void Port::accept(int fd) {
   if (!has_room_for_stranger(now)) listener_.pause(kRoomRetry);
 }
 
-// Returns true if the node can accept another connection. Only a limited number of connections may
-// wait for their handshake. At this limit, the node must close the oldest one to make room. It may
-// do so only after that connection has waited for kStrangerTimeMin.
+// Returns true if another connection may wait for its handshake.
 bool Port::has_room_for_stranger(Time now) const {
   if (strangers_.size() < kStrangersMin + slots_.free_count()) return true;
+  // The node would have to close the oldest waiting connection. It may do so only after that
+  // connection has waited for kStrangerTimeMin.
   return now >= inbound_.at(*strangers_.begin()).greet_by - kHandshakeTimeout + kStrangerTimeMin;
 }
 
@@ -313,14 +314,13 @@ bool Port::find_slot(Inbound& inbound) {
 
 // Closes the oldest connection from the peer `member` if the peer has too many. Connections pile up
 // when they fail without this node noticing it.
-//
-// Several Raft groups can share this port, and an attacker in one group must not be able to close
-// the connections of another. So the function considers only connections that `group_id` uses.
 void Port::limit_member(NodeId member, uint64_t group_id) {
   size_t count = 0;
   Inbound* oldest = nullptr;
   for (auto& [endpoint, inbound] : inbound_) {
     if (!inbound.greeted || inbound.peer != member || !inbound.connection->is_open()) continue;
+    // Consider only this group's connections, so that an attacker in one group cannot close those
+    // of another.
     if (!inbound.senders.contains(group_id)) continue;
     ++count;
     if (oldest == nullptr || endpoint < oldest->connection->tag()) oldest = &inbound;
@@ -379,9 +379,8 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
   const NodeId peer(hello.node_id());
   Verdict verdict{net::REFUSAL_CERTIFICATE, certificate_error(stream, hello)};
   if (verdict.error.empty()) verdict = judge(hello);
-  // Tell the Raft group named in the handshake whether the handshake was accepted. Skip this if the
-  // sender belongs to another cluster or to an unknown group. Such a sender may have the same id as
-  // a real peer, and would be mistaken for that peer.
+  // Report the verdict to the group, unless the sender names another cluster or an unknown group.
+  // Such a sender could be mistaken for a real peer with the same id.
   if (peer != kNoNode && hello.cluster_id() == cluster_id_ && users_.contains(group_id)) {
     users_.at(group_id)->on_judged(peer, verdict);
   }
@@ -438,10 +437,10 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
-  // A refused handshake normally ends the connection. But several Raft groups can share one
-  // connection, each with its own handshake. Keep a shared connection open if another group uses
-  // it, or may still do so. If no handshake is accepted in time, on_time() closes the connection.
+  // On a shared connection, other groups may still send their handshakes. If none is accepted in
+  // time, on_time() closes the connection.
   const bool may_get_more = !inbound.greeted && ++inbound.refused_count < kGroupsMax;
+  // A refusal ends the connection, unless another group uses it or may still do so.
   if (inbound.is_shared && (!inbound.senders.empty() || may_get_more)) return;
   inbound.last_words = true;
   inbound.connection->stop_reading();
@@ -520,9 +519,8 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   slots_.touch(inbound.slot);
   const auto found = inbound.senders.find(group_id);
   const bool is_accepted = found != inbound.senders.end();
-  // A peer needs a separate handshake for each Raft group. Drop the message if the handshake for
-  // its group is missing. The peer may be innocent: this node may have just revoked the handshake
-  // with dismiss(). Keep the connection open, because other groups use it too.
+  // The peer has no handshake for this group, perhaps only because dismiss() has just revoked it.
+  // Drop the message, but keep the connection open for the other groups.
   if (!is_accepted && inbound.greeted && inbound.is_shared) return;
   const bool request = std::holds_alternative<ClientRequest>(envelope.message);
   const bool fits =

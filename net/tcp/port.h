@@ -165,12 +165,10 @@ class Port final : private ConnectionOwner {
   // how many incoming connections had messages queued.
   size_t flush();
 
-  // Returns a connection to the peer `route.peer`, for use by the Raft group `group_id`. Groups
-  // that pass the same `route` share one connection, so a new one is opened only if none exists
-  // yet. If opening fails immediately, the function sets `error` and returns the failed connection.
+  // Returns a connection to `route` for the Raft group `group_id`, and opens one if necessary. Sets
+  // `error` if opening fails immediately.
   //
-  // The result is valid until the group calls leave(). The group must call leave() even after an
-  // error.
+  // The group must call leave(), even after an error. The result is valid until then.
   Outbound& join(uint64_t group_id, const PortUser::Route& route, std::string& error);
   // Says that the Raft group `group_id` no longer needs the connection `outbound`. Several groups
   // can share a connection, so it is closed only when none of them needs it.
@@ -186,9 +184,8 @@ class Port final : private ConnectionOwner {
   void dismiss(uint64_t group_id, NodeId peer);
   // Returns true if `peer` has an open connection to this node.
   bool has_inbound(NodeId peer) const;
-  // Remembers the IP address of the peer on `connection`, so that later TLS handshakes from this
-  // address get priority over those from unknown addresses. Call this once the peer has been
-  // accepted. Does nothing without TLS, because the peer has then not proven who it is.
+  // Gives priority to later TLS handshakes from the IP address of `connection`. Call this once the
+  // peer has been accepted.
   void prefer(const Connection& connection);
   // Returns a new Endpoint, which is a number that identifies a client in messages. No present or
   // future client connection gets the same number.
@@ -220,9 +217,8 @@ class Port final : private ConnectionOwner {
     Time greet_by;             // close the connection if the handshake is not complete by this time
     ClientSlots::Slot
         slot;  // the connection slot of a client (see net/tcp/client_slots.h); peers have none
-    // True if this client connected when the node had no room for more clients. Such a client may
-    // send only one status request or administrative command, so that an administrator can still
-    // reach a full node. The node answers it, and then closes the connection.
+    // True if the node had no room for this client. The client may still send one status request or
+    // administrative command, so that an administrator can reach a full node.
     bool without_slot = false;
     bool dirty = false;       // flush() must process this connection (see dirty_)
     size_t left_bytes = 0;    // how many bytes the last flush() could not send

@@ -103,6 +103,8 @@ std::string only_this_group_text(std::string_view group) {
 }
 
 std::string refusal_text(const net::Hello& hello, net::Refusal refusal) {
+  // A refusing node sends only a code and no text, so that attackers learn nothing about the
+  // cluster.
   switch (refusal) {
     case net::REFUSAL_VERSION:
       return fmt::format(
@@ -183,6 +185,8 @@ void Transport::add_peer(NodeId id) {
 }
 
 void Transport::set_members(MemberList list) {
+  // Stop comparing lists in handshakes. Some nodes learn of a change of members later than others,
+  // so different lists are normal after a change.
   voters_.clear();
   if (list.members.empty()) {
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});
@@ -208,13 +212,13 @@ void Transport::set_members(MemberList list) {
 }
 
 // Returns the nodes that this node must accept as peers, in addition to the members that its log
-// lists (`in_log`). These are:
-// - The members saved in the data directory's file NODE, because this node may have lost its log.
-// - The nodes in the command-line option --peers, if this node is still joining the group. Its log
-//   is then incomplete, and may list only former members.
+// lists (`in_log`).
 MemberList Transport::members_outside_log(const MemberList& in_log) const {
+  // This node may have lost its log, so accept the members that are saved in the file NODE.
   MemberList list = node_file_.members();
   const Identity& self = config_.identity;
+  // While this node is still joining the group, its log is incomplete and may list only former
+  // members. So also accept the nodes in --peers.
   if (node_file_.waits() && waits_to_join(in_log.members, self.node_id, self.directory_id)) {
     list.index = std::max(list.index, in_log.index + 1);  // older lists would be ignored
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});
@@ -293,13 +297,13 @@ Transport::Peer* Transport::find_peer(NodeId id) {
   return found == peers_.end() ? nullptr : &*found;
 }
 
-// Returns true if this node accepts `peer`, whose data directory has the id `directory_id`.
-// `was_added` is true if the peer joined after the group was founded (see NodeFile::accepts()).
-//
-// The function checks what this node has saved about the peer, and all known lists of members. One
-// match is enough. So a false list from another node cannot lock out a real peer (see
-// core/raft/member_lists.h).
+// Returns true if this node accepts `peer` with the data directory `directory_id`. `was_added` is
+// true if the peer joined later, in which case its expected directory id comes from a list of
+// members.
 bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
+  // Nodes tell each other their lists of members, because a node that was down may have missed a
+  // change. One match is enough here, so that an attacker's false list cannot lock out a real peer
+  // (see core/raft/member_lists.h).
   return node_file_.accepts(peer, directory_id, was_added) || lists_.contains(peer, directory_id);
 }
 
@@ -414,19 +418,15 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
   return addresses;
 }
 
-// Returns the time at which this node gives up its current attempt to connect to `peer`. Normally,
-// this is kHandshakeTimeout after the attempt began.
-//
-// A DNS lookup can be slow, so it gets more time:
-// - If the peer has only one address, the lookup has no time limit.
-// - Otherwise, the limit is kLookupTimeout. An attacker may have reported a host name whose lookup
-//   never ends, and this node must still get to try the other addresses.
+// Returns the time at which this node gives up its current attempt to connect to `peer`.
 Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
   // Several Raft groups may share this connection, and each sends its own handshake. Once the peer
   // has accepted one handshake, the connection is known to work, so never give it up. This group's
   // handshake may just be queued behind large messages.
   if (link.ready || link.outbound->greeted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
+    // A DNS lookup can be slow, so limit it only if there are other addresses to try. The limit is
+    // needed because an attacker may have reported a host name whose lookup never ends.
     return addresses_of(peer).size() == 1 ? kNever
                                           : link.outbound->connection->begun_at() + kLookupTimeout;
   }
@@ -453,12 +453,13 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   // (`plain_next`).
   if (!was_ready && !link.plain_next) ++link.failure_count;
   const Duration interval = std::min(kRetryMin * (int64_t{1} << doublings), kRetryMax);
-  // Retry only at fixed times that are `interval` apart. All Raft groups in this process then retry
-  // at the same moment, and can share one attempt. Each node shifts its times by a random offset,
-  // so that a restarted peer is not contacted by all nodes at once.
+  // Each node shifts its retry times by a random offset, so that a restarted peer is not contacted
+  // by all nodes at once.
   const uint64_t bits = draw(port_.config().seed, peer.id.value());
   const Duration offset(
       static_cast<int64_t>(scale(bits, static_cast<uint64_t>(kRetryMax.count()))));
+  // Retry only at fixed times that are `interval` apart. All Raft groups in this process then retry
+  // at the same moment, and can share one attempt.
   link.retry_at = next_multiple(now_ + offset, interval) - offset;
   // If a connection breaks, try again immediately, to find out whether the peer is still there.
   if (was_ready) link.retry_at = now_;
@@ -497,6 +498,8 @@ net::Hello Transport::hello_to(const Peer& peer) const {
   hello.set_group(config_.group);
   hello.set_kind(config_.kind);
   hello.set_node_id(config_.identity.node_id.value());
+  // With TLS, this node has already checked the receiver's certificate. Without TLS, any program
+  // that listens at the peer's address learns this id, and can then pose as this node.
   hello.set_directory_id(config_.identity.directory_id);
   hello.set_wanted_node_id(peer.id.value());
   for (const uint64_t voter : voters_) hello.add_voters(voter);
@@ -540,10 +543,8 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   const uint64_t known = node_file_.peer_directory_id(peer.id);
   if (reply.refusal() != net::REFUSAL_NONE) {
     net::Refusal refusal = reply.refusal();
-    // REFUSAL_LEFT_BEHIND means that the group has given this node up as lost. It makes this node
-    // shut down, so an attacker might pose as the peer and send it. The real peer proves its
-    // identity by including the id of its own data directory, which outsiders should not know.
-    // Without this proof, treat the reply as an ordinary refusal.
+    // REFUSAL_LEFT_BEHIND shuts this node down, so an attacker might fake it. Believe it only if
+    // the reply contains the peer's directory id, which outsiders should not know.
     if (refusal == net::REFUSAL_LEFT_BEHIND && (known == 0 || reply.directory_id() != known)) {
       refusal = net::REFUSAL_UNKNOWN_NODE;
     }
@@ -552,6 +553,7 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     const std::string error = fmt::format("node {} at {} refuses: {}", peer.id.value(),
                                           link.address, refusal_text(hello_to(peer), refusal));
     fail_link(peer, link, error);
+    // A refusal may shut this node down, so it counts only if it comes from a listed member.
     if (peer.is_member) owner_.on_refused(refusal, error);
     return;
   }
@@ -571,6 +573,8 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     fail_link(peer, link, error);
     return;
   }
+  // A peer could invent the number, so believe it only if this node has signed it.
+  // NodeFile::is_proven() makes an exception for a data directory that had no signing key yet.
   if (node_file_.is_proven(reply.known_batch(), reply.known_batch_proof())) {
     known_batch_ = std::max(known_batch_, reply.known_batch());
   }
@@ -608,6 +612,8 @@ size_t Transport::refusing_count() const {
 }
 
 bool Transport::may_be_known() const {
+  // A peer stores the id when it accepts this node's handshake. An unanswered handshake counts too,
+  // because the answer may have been lost.
   return may_be_known_ || std::any_of(peers_.begin(), peers_.end(), [](const Peer& peer) {
            return std::any_of(std::begin(peer.lanes), std::end(peer.lanes),
                               [](const Link& link) { return link.asked; });
@@ -650,6 +656,8 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   if (config_.sessions == nullptr || origin == Origin(0)) return {};
   std::string error = config_.sessions->ask(origin, monotonic_now());
   if (error.empty()) {
+    // Give the request a unique sender id, by which end_session() will recognise the answer. The
+    // request id would not do, because two clients may use the same one.
     const Endpoint endpoint = port_.new_endpoint();
     openings_[endpoint.value()] = {envelope.from, origin};
     envelope.from = endpoint;
@@ -660,16 +668,14 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   return error;
 }
 
-// Finishes what begin_session() began: handles the answer to a request to open a session. Ignores
+// If `answer` replies to a request to open a session, readdresses it to the real client. Ignores
 // all other messages.
-//
-// begin_session() gave the request a temporary sender id, so the answer is addressed to that id.
-// This function readdresses the answer to the real client. If the session was opened, the function
-// also counts it towards the limit for the client's IP address.
 void Transport::end_session(Envelope& answer) {
+  // The answer is addressed to the temporary sender id that begin_session() gave the request.
   const auto opening = openings_.find(answer.to.value());
   const auto* response = std::get_if<ClientResponse>(&answer.message);
   if (opening == openings_.end() || response == nullptr) return;
+  // A session that was opened counts towards the limit for the client's IP address.
   const bool opened = response->outcome == Outcome::kOk;
   config_.sessions->answer(opening->second.origin, opened ? response->index : LogIndex(0));
   answer.to = opening->second.client;
@@ -716,6 +722,9 @@ Transport::Verdict Transport::judge(const net::Hello& hello) {
                         "same --peers",
                         hello.node_id())};
   }
+  // A node that joined later is normally accepted only if a list of members has it with this
+  // directory id. But while this node itself waits to join, it does not check the id of such a
+  // node.
   if (!accepts(id, hello.directory_id(), hello.was_added())) {
     return {net::REFUSAL_OTHER_DIRECTORY,
             fmt::format(
@@ -782,10 +791,9 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
 }
 
 void Transport::on_frame(const Sender& sender, Envelope& envelope) {
-  // Drop votes and acknowledgements unless the sender is in this node's list of members. Compare
-  // both the node id and the id of the data directory. For example, node 3 may have been replaced
-  // by a new node 3 with an empty disk, while the list still names the old one. Raft must not
-  // mistake the new node's answers for the old node's (see core/raft/replaced.h).
+  // Drop votes and acknowledgements unless the sender is a listed member with the right data
+  // directory. Otherwise, Raft could mistake a replacement with an empty disk for the old node that
+  // had the same id (see core/raft/replaced.h).
   const bool is_void = counts_for_quorum(envelope.message) &&
                        !lists_.is_listed(sender.peer, sender.directory_id, sender.was_added);
   if (is_void) return;

@@ -61,8 +61,7 @@ void fill_in_addresses(std::vector<Member>& members, const std::vector<PeerAddre
 // `what`, such as "--cluster".
 std::string label_error(std::string_view what, std::string_view label);
 // Turns the code `refusal` into an error message that says what is wrong and which option to check.
-// `hello` is the handshake that was refused. A refusing node sends only a code and no text, so that
-// attackers learn nothing about the cluster.
+// `hello` is the handshake that was refused.
 std::string refusal_text(const net::Hello& hello, net::Refusal refusal);
 // Returns the command that changes the members of `group`, for use in error messages. This is
 // "tallyctl members" for the default group, and otherwise "tallyctl --group NAME members".
@@ -112,8 +111,7 @@ class TransportOwner {
   // if the node accepts the command, and otherwise an error message.
   virtual std::string on_members_command(const net::MembersCommand& command) = 0;
   // Called when a peer has refused this node's handshake. `error` explains the refusal to the user.
-  // REFUSAL_OTHER_DIRECTORY means that this node's disk was wiped or replaced since the peer last
-  // saw it, so the node has forgotten its votes and log entries.
+  // net/tcp/net.proto describes the values of `refusal`.
   virtual void on_refused(net::Refusal refusal, const std::string& error) = 0;
   // Called when the process of a peer seems to have ended: all connections to and from the peer are
   // broken, and its address refuses new ones. This function can be called several times for the
@@ -125,10 +123,8 @@ class TransportOwner {
 
 class Transport final : public Network, private PortUser {
  public:
-  // Creates the transport for one Raft group, and registers it with the shared TCP port `port`. The
-  // first call of on_time() starts to connect to the peers. All arguments except `config` must
-  // outlive the transport. The port keeps a pointer to the transport, so do not use the port after
-  // destroying the transport.
+  // Registers the transport with `port`, which keeps a pointer to it. So do not use the port after
+  // destroying the transport. All arguments except `config` must outlive the transport.
   Transport(Port& port, const TransportConfig& config, NodeFile& node_file, TransportOwner& owner);
 
   // Replaces the list of the nodes in the group. The transport connects to new nodes, and closes
@@ -143,22 +139,17 @@ class Transport final : public Network, private PortUser {
   // Implements Network: queues a message for a peer or a client. Port::flush() sends it.
   void send(Envelope&& envelope) override;
 
-  // Reconnects to peers, and gives up handshakes that take too long. Must be called at
+  // Connects or reconnects to peers, and gives up handshakes that take too long. Must be called at
   // the time that deadline() returns, or soon after.
   void on_time(Time now);
   // Returns the next time at which on_time() must be called.
   Time deadline() const;
 
-  // Tells all peers how far this node has written its log. `batch` is the number of the latest
-  // write. The peers remember this number. If this node is ever restored from an old backup, they
-  // can then warn it that writes are missing.
+  // Tells all peers the number of this node's latest log write. If this node is ever restored from
+  // an old backup, they can then warn it that writes are missing.
   void tell_progress(uint64_t batch);
-  // Returns the number of this node's latest log write (batch) as its peers remember it, or 0 if no
-  // peer does. The peers learn the number through tell_progress(). It reveals lost data: if a peer
-  // remembers batch 50, but the log ends at batch 40, ten batches are missing.
-  //
-  // A peer cannot invent the number, because this node accepts only numbers that it has signed. The
-  // exception is a data directory that had no signing key yet (see NodeFile::is_proven()).
+  // Returns the highest number from tell_progress() that a peer remembers, or 0 if none does. If
+  // this node's log ends at an earlier batch, the log has lost data.
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.
@@ -171,9 +162,7 @@ class Transport final : public Network, private PortUser {
   // not counted.
   size_t refusing_count() const;
   // Returns true if a peer may have stored the id of this node's data directory. The id must then
-  // not change, or that peer would refuse this node. A peer stores the id when it accepts a
-  // handshake from this node. An unanswered handshake counts too, because the answer may have been
-  // lost.
+  // not change, or that peer would refuse this node.
   bool may_be_known() const;
   // Returns the newest protocol version that all members of the group understand. The leader must
   // not write log entries that need a newer version. A member that this node has not reached yet is
@@ -187,9 +176,8 @@ class Transport final : public Network, private PortUser {
   std::string redis_address(NodeId node) const;
 
  private:
-  // This Raft group's state for one connection to a peer. Each peer has two connections: one for
-  // small messages such as heartbeats, and one for bulk data. All groups in the process share these
-  // connections, but each group makes its own handshake on them.
+  // This Raft group's state for one of the two connections to a peer. All groups in the process
+  // share the connection, but each makes its own handshake on it.
   struct Link {
     Outbound* outbound = nullptr;  // null: the group is neither connected nor connecting
     bool was_refused = false;      // at the last attempt, no process listened at the address
@@ -209,14 +197,11 @@ class Transport final : public Network, private PortUser {
   };
   struct Peer {
     NodeId id;
-    // True while this element of peers_ is in use. When a peer is removed from the group, the flag
-    // is cleared and the element can be reused. The element is not erased, because a caller may
-    // still hold a reference to it.
+    // False if the peer was removed, so that this element of peers_ can be reused. Elements are
+    // never erased, because a caller may still hold a reference.
     bool is_known = false;
-    // True if the peer is in this node's own list of members. False if only other nodes say that it
-    // is a member. In that case, this node still exchanges messages with the peer, but trusts it
-    // less. For example, this node may shut down if a listed member refuses to talk to it, but
-    // never because an unlisted peer does.
+    // True if the peer is in this node's own list of members. If only other nodes list the peer,
+    // this node still talks to it, but trusts it less.
     bool is_member = false;
     Link lanes[kLaneCount];
     bool tried = false;    // an attempt to connect has succeeded or failed
@@ -275,11 +260,8 @@ class Transport final : public Network, private PortUser {
   Port& port_;
   const TransportConfig config_;
   const GroupId group_;
-  // The node ids in --peers, in ascending order. Two nodes compare their lists when they connect,
-  // to detect a wrong configuration. They skip the comparison if either list is empty.
-  //
-  // Some nodes learn of a change of members later than others, so different lists are normal after
-  // a change. set_members() therefore empties this list.
+  // The node ids in --peers, in ascending order. Connecting nodes compare these lists to detect a
+  // wrong configuration, unless one list is empty. set_members() empties it.
   std::vector<uint64_t> voters_;
   NodeFile& node_file_;
   TransportOwner& owner_;
@@ -295,10 +277,8 @@ class Transport final : public Network, private PortUser {
     Endpoint client;
     Origin origin;
   };
-  // The unanswered requests to open a session. Request ids would not work as keys, because two
-  // clients may use the same id. So begin_session() gives each request a new, unique sender id, and
-  // uses that id as the key. The node addresses its answer to the same id, which lets end_session()
-  // find the request.
+  // The unanswered requests to open a session. The key is the temporary sender id that
+  // begin_session() gave the request.
   std::unordered_map<uint64_t, Opening> openings_;
   bool may_be_known_ = false;
   uint64_t known_batch_ = 0;

@@ -19,15 +19,12 @@ namespace tally {
 namespace {
 
 constexpr Duration kHandshakeTimePerTurn = std::chrono::milliseconds(3);
-// How many IP addresses of other nodes this node remembers at most. A limit is needed because nodes
-// may keep changing their addresses, as in Kubernetes. The oldest address is forgotten first.
-//
-// The node reserves processor time for TLS handshakes from the remembered addresses, so that an
-// attacker's handshakes cannot crowd them out.
+// How many addresses add_node_origin() remembers at most. A limit is needed because nodes may keep
+// changing their IP addresses, as in Kubernetes.
 constexpr size_t kNodeOriginsMax = 64;
-// The allowed algorithms for the TLS key exchange. Both are cheap, and every TLS 1.3 program
-// supports P-256 (RFC 8446, section 9.1). Expensive algorithms are left out, because an attacker
-// could choose them to overload a node: with ffdhe8192, a single message costs about 300 ms.
+// Only cheap algorithms are allowed for the TLS key exchange. An attacker could overload a node
+// with expensive ones: ffdhe8192 costs about 300 ms per message. Every TLS 1.3 program supports
+// P-256 (RFC 8446, section 9.1).
 constexpr const char* kGroups = "X25519:P-256";
 
 // Encodes `text` for use as a part of a URI: special characters are replaced by codes such as %2F.
@@ -182,6 +179,7 @@ bool TlsCredentials::is_node_origin(Origin origin) const {
 
 void TlsCredentials::add_node_origin(Origin origin) {
   if (is_node_origin(origin)) return;
+  // If the list is full, forget the oldest address.
   if (node_origins_.size() == kNodeOriginsMax) node_origins_.erase(node_origins_.begin());
   node_origins_.push_back(origin);
 }

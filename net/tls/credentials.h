@@ -46,10 +46,10 @@ class TlsCredentials {
   // id. A client passes kNoNode.
   TlsCredentials(std::string directory, std::string cluster, NodeId self);
 
-  // Reads the files, or reads them again after they have changed. Later connections use the new
-  // certificates, and existing connections are not affected. Returns an empty string on success,
-  // and otherwise an error message that contains the name of the file. After an error, the old
-  // certificates are still used.
+  // Loads or reloads the files. Only later connections use the new certificates.
+  //
+  // Returns an empty string on success. Otherwise, returns an error message that names the file,
+  // and keeps the old certificates.
   std::string load();
 
   // Returns the URI that a certificate for `node` must contain.

@@ -75,6 +75,8 @@ class Stream::Tls {
     size_t count = 0;
     size_t more = 0;
     ERR_clear_error();
+    // Leave no decrypted data in OpenSSL's buffers. epoll watches only the socket, so it would not
+    // wake the caller for such data.
     while (SSL_read_ex(ssl_, room.data() + count, room.size() - count, &more) == 1) count += more;
     const int reason = SSL_get_error(ssl_, 0);
     if (reason == SSL_ERROR_ZERO_RETURN) {

@@ -1,11 +1,5 @@
-// Stream: sends and receives data through a socket, with or without TLS. It does not own the
-// socket.
-//
-// receive() and send() work like the system calls recv() and send(), and never block. With TLS,
-// they also decrypt and encrypt the data.
-//
-// epoll watches only the socket, so it cannot wake the caller for data that waits in OpenSSL's
-// buffers. receive() therefore never leaves decrypted data behind in these buffers.
+// Stream: sends and receives data through a socket, with or without TLS. It never blocks, and does
+// not own the socket.
 #pragma once
 
 #include <sys/types.h>
@@ -38,27 +32,24 @@ class Stream {
   Stream(Stream&& other) noexcept;
   Stream& operator=(Stream&& other) noexcept;
 
-  // Enables TLS on an incoming connection. The other side may still choose not to use TLS. The
-  // stream detects this from the first byte that it receives.
+  // Allows the other side of an incoming connection to use TLS.
   // - `credentials` must outlive the stream.
   // - `origin` is the IP address of the other side.
-  // - If `needs_certificate` is true, the other side must present a certificate when it uses TLS.
+  // - `needs_certificate`: if the other side uses TLS, it must present a certificate.
   // REQUIRES: nothing was received yet.
   void accept_tls(TlsCredentials& credentials, Origin origin, bool needs_certificate = true) {
     credentials_ = &credentials;
     origin_ = origin;
     needs_certificate_ = needs_certificate;
   }
-  // Starts a TLS handshake on the outgoing connection `fd`. The other side must have a certificate
-  // for `node`. `credentials` must outlive the stream.
-  //
-  // Until is_shaking_hands() returns false, the caller must call receive() whenever the socket is
-  // readable, and must not send anything.
+  // Starts a TLS handshake (see is_shaking_hands()) on the outgoing connection `fd`. The other side
+  // must have a certificate for `node`. `credentials` must outlive the stream.
   void begin_tls(int fd, const TlsCredentials& credentials, NodeId node);
 
   // Returns true if this stream uses TLS, even if the handshake is not complete yet.
   bool has_tls() const { return tls_ != nullptr; }
-  // Returns true during a TLS handshake.
+  // Returns true during a TLS handshake. Meanwhile, the caller must call receive() whenever the
+  // socket is readable, and must not send anything.
   bool is_shaking_hands() const;
   // Returns the owner of the other side's certificate, or null if the other side has no
   // certificate.
@@ -68,17 +59,14 @@ class Stream {
   // REQUIRES: has_tls() and not is_shaking_hands().
   std::string certificate_uris() const;
 
-  // Reads up to `bytes_max` bytes from the socket, and decrypts them if the connection uses TLS.
-  // `bytes` then points to the data, until this thread's next call of receive() on any stream.
+  // Like recv(), but decrypts the data if the stream uses TLS. Returns the size of the data, 0 at
+  // the end of the stream, or -1 with errno set (EAGAIN: no data yet).
   //
-  // The result is as for recv(): the size of the data, 0 at the end of the stream, or -1 with errno
-  // set. EAGAIN means that there is no data yet.
+  // `bytes` points to the data until this thread next calls receive() on any stream.
   ssize_t receive(int fd, size_t bytes_max, std::string_view& bytes);
-  // Sends as much of `bytes` as it can without blocking. Returns the number of bytes sent, or -1
-  // with errno set.
-  //
-  // After EAGAIN, call it again when the socket is writable. The data of that call must begin with
-  // the same bytes.
+  // Sends as much of `bytes` as it can. Returns the number of bytes sent, or -1 with errno set.
+  // After EAGAIN, wait until the socket is writable, and retry with data that begins with the same
+  // bytes.
   // REQUIRES: `bytes` is not empty.
   ssize_t send(int fd, std::string_view bytes);
   // Announces to the other side that no more data will follow, if this stream uses TLS. Some

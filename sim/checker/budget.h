@@ -52,14 +52,13 @@ class Budget {
 
   // Makes room for `more` new elements in `vector`, and charges the memory to the budget. Returns
   // false and changes nothing if this would exceed the memory limit.
-  //
-  // If the vector is too small, its capacity is at least doubled. The old and the new buffer must
-  // fit within the limit together, because both exist while the elements are copied.
   template <class T>
   bool make_room(std::vector<T>& vector, size_t more) {
     const size_t size = vector.size() + more;
     if (size <= vector.capacity()) return true;
     const size_t capacity = std::max(2 * vector.capacity(), size);
+    // The old and the new buffer must fit within the limit together, because both exist while the
+    // elements are copied.
     if (!hold(capacity * sizeof(T))) return false;
     const size_t old_bytes = vector.capacity() * sizeof(T);
     vector.reserve(capacity);

@@ -27,10 +27,7 @@ struct Part {
   uint64_t states_visited = 0;
 };
 
-// Decides for each counter of a history whether the answers to the clients can be correct. Some
-// counters can be judged quickly, while others need a slow search for a valid order of their
-// operations. The quick ones come first. If one of them shows a violation, the searches are
-// skipped.
+// Decides for each counter of a history whether the answers to the clients can be correct.
 class Judge {
  public:
   Judge(const History& history, const CheckOptions& options, const ForEach& for_each)
@@ -46,6 +43,7 @@ class Judge {
   void judge_counters() {
     grouping_ = checker::group_by_counter(history_);
     parts_.resize(grouping_.counter_count());
+    // Try the fast algorithm first. If it finds a violation, the slow searches are skipped.
     for_each_(parts_.size(), [&](size_t counter) { return judge_directly(counter); });
     std::vector<size_t> all(parts_.size());
     std::iota(all.begin(), all.end(), size_t{0});
@@ -61,19 +59,15 @@ class Judge {
     verify();
   }
 
-  // Checks one counter's operations with solve_monotone(), the fast algorithm for counters that
-  // only rise or only fall. Returns false only if it finds a violation, so true does not mean that
-  // the counter is correct. If the algorithm cannot handle the counter, parts_[counter].answer is
-  // set to kNotApplicable, and judge_by_search() takes over later.
-  //
-  // The function writes only to parts_[counter], so several threads can check different counters at
-  // the same time.
+  // Judges one counter with the fast algorithm for counters that only rise or only fall. Returns
+  // false if it finds a violation. True does not mean that the counter is correct.
   bool judge_directly(size_t counter) {
     Part& part = parts_[counter];
     checker::CounterOps ops;
     part.answer = load_counter(history_, options_, grouping_, counter, ops, part.why);
     if (part.answer == Answer::kOk) {
       checker::Budget budget(options_);
+      // kNotApplicable leaves the counter to judge_by_search().
       part.answer = ops.has_positive && ops.has_negative
                         ? Answer::kNotApplicable
                         : solve_monotone(ops, budget, part.linearization, part.why);
@@ -84,8 +78,7 @@ class Judge {
   }
 
   // Judges one counter by searching for an order of its operations that explains all answers.
-  // Returns false if it proves that there is no such order. The function writes only to
-  // parts_[counter], so several threads can judge different counters at the same time.
+  // Returns false if it proves that there is no such order.
   bool judge_by_search(size_t counter) {
     Part& part = parts_[counter];
     part = {};
@@ -106,18 +99,17 @@ class Judge {
     options_.on_progress(op_count - std::min(op_count, budget.reported_op_count()), 0);
   }
 
-  // Combines the verdicts on `counters` into the overall verdict in result_.
-  // - If a counter has a violation, the function stops there and returns false. The counters after
-  //   it may not have been checked at all.
-  // - Otherwise, it returns true. If some counters are undecided, result_ describes the first one.
+  // Combines the verdicts on `counters` into result_. Returns false if a counter has a violation.
   bool sum_up(const std::vector<size_t>& counters) {
     for (size_t counter : counters) {
       Part& part = parts_[counter];
       result_.states_visited += part.states_visited;
       if (part.answer == Answer::kViolation) {
+        // Stop here, because the later counters may not have been checked at all.
         note(CheckResult::Verdict::kViolation, part.why);
         return false;
       }
+      // If several counters are undecided, report the first one.
       if (part.answer == Answer::kUndecided && result_.verdict == CheckResult::Verdict::kOk) {
         note(CheckResult::Verdict::kUnknown, part.why);
       }
@@ -148,12 +140,12 @@ class Judge {
     CHECK(error.empty(), "the checker's own linearization is wrong: {}", error);
   }
 
-  // Fills in the statistics in result_, such as how many unanswered operations took effect. This
-  // number follows from the length of the linearization. For example, if the linearization has 12
-  // operations and the history has 10 answered ones, then 2 unanswered operations took effect.
+  // Fills in the statistics in result_.
   void count() {
     result_.op_count = grouping_.answered_count + grouping_.unknown_count;
     if (result_.verdict == CheckResult::Verdict::kOk) {
+      // The linearization consists of all answered operations, plus the unanswered ones that took
+      // effect.
       result_.unknown_used_count = result_.linearization.size() - grouping_.answered_count;
     }
     result_.unknown_unspent_count = grouping_.ambiguous_count - result_.unknown_used_count;
@@ -163,6 +155,8 @@ class Judge {
   const CheckOptions& options_;
   const ForEach& for_each_;
   checker::Grouping grouping_;
+  // Judging a counter writes only to that counter's element, so several threads can judge different
+  // counters at the same time.
   std::vector<Part> parts_;  // one for each counter
   CheckResult result_;
 };

@@ -38,9 +38,8 @@ struct CheckOptions {
   // the verdict is kUnknown. Each counter has its own budget, so its verdict does not depend on the
   // other counters in the history.
   uint64_t budget = 50'000'000;
-  // The maximum memory that the search for one counter may use, in bytes. If several counters are
-  // judged in parallel (see `for_each` of check_history), each search may use this much. The limit
-  // does not cover the operations themselves, which need about 200 bytes each.
+  // The maximum memory for the search on one counter, in bytes. Searches that run in parallel may
+  // each use this much. The operations themselves need about 200 bytes each on top of this.
   uint64_t memory_bytes = uint64_t{512} << 20;
   // After each step, the search keeps only this many states, which are sets of operations that have
   // taken effect. This number is called the beam width. A small number makes the search fast, but
@@ -50,10 +49,8 @@ struct CheckOptions {
   // round.
   // REQUIRES: at least 1.
   size_t beam_width = 16;
-  // An optional callback that the checker calls from time to time to report progress. Its arguments
-  // say what was done since the previous call: the checker has dealt with `op_count` more
-  // operations, and has taken `state_count` more search steps. The callback must be thread-safe if
-  // counters are checked in parallel.
+  // An optional callback that reports progress: the number of operations and search steps finished
+  // since the previous call. It must be thread-safe if counters are checked in parallel.
   std::function<void(uint64_t op_count, uint64_t state_count)> on_progress = {};
 };
 
@@ -67,9 +64,9 @@ struct CheckResult {
   // The number of unanswered operations that the checker assumed to have taken effect. They are
   // part of `linearization`. The number is 0 unless the verdict is kOk.
   uint64_t unknown_used_count = 0;
-  // The number of unanswered increments that the checker did not need to explain the history. The
-  // more there are, the more easily a bug can hide. For example, if the cluster wrongly adds 1
-  // twice, the checker can blame the extra 1 on an unanswered increment, and sees no violation.
+  // The number of unanswered increments that the checker did not need to explain the history. A
+  // high number can hide bugs, because the checker can blame a wrong value on one of these
+  // increments.
   uint64_t unknown_unspent_count = 0;
   uint64_t states_visited = 0;  // the number of search steps for all counters together
   // Explains why the verdict is not kOk. The text names the counter, the operations involved, and
@@ -77,32 +74,27 @@ struct CheckResult {
   std::string reason;
   // The operations that `reason` is about, as positions in the history.
   std::vector<size_t> culprits;
-  // True if the answers to the operations in `culprits` prove the violation, no matter what all
-  // other operations returned. For example, two increments by 1 both returned 1, although the
-  // counter never falls. False if `culprits` only shows where the violation became visible.
+  // True if the answers to the operations in `culprits` prove the violation on their own. False if
+  // `culprits` only shows where the violation became visible.
   //
-  // To be exact, true means that the history is still not linearizable after these changes:
-  // - The other increments count as unanswered.
-  // - The other reads and rejected increments are removed.
+  // "On their own" means that the violation remains if all other increments count as unanswered,
+  // and all other reads and rejected increments are removed.
   bool culprits_contradict = false;
-  // The proof of a kOk verdict: an order of the operations that explains all answers. Empty for
-  // other verdicts. Each element is the position of an operation in the history. Operations that
-  // never took effect are left out.
+  // The proof of a kOk verdict: the operations that took effect, in an order that explains all
+  // answers. Empty for other verdicts.
   //
-  // All operations on the first counter in the history come first, then all operations on the
-  // second counter, and so on.
+  // Each element is a position in the history. The elements are grouped by counter, in the order in
+  // which the counters first appear.
   std::vector<uint32_t> linearization;
 };
 
-// A function that does one part of a larger job, such as checking one of several counters. `number`
-// says which part, counted from 0. The function returns false if the later parts can be skipped,
-// for example because it has already found a violation.
+// Does part `number` of a larger job, counted from 0. Returns false if the later parts can be
+// skipped, for example because this part has found a violation.
 using Task = std::function<bool(size_t number)>;
-// A function that runs task(0) to task(count - 1), and returns when they have all finished. It may
-// run them in any order and on any threads.
+// Runs task(0) to task(count - 1), in any order and on any threads, and waits for them to finish.
 //
-// If a task returns false, the function may skip the tasks with higher numbers. It must still run
-// all tasks with lower numbers, so that the result does not depend on the order in which they run.
+// If a task returns false, tasks with higher numbers may be skipped. Those with lower numbers must
+// still run, so that the result does not depend on timing.
 using ForEach = std::function<void(size_t count, const Task& task)>;
 
 // Runs the tasks one after the other on the caller's thread, and stops after the first task that
@@ -111,20 +103,16 @@ void for_each_in_order(size_t count, const Task& task);
 
 // Decides whether `history` is linearizable.
 //
-// Each counter is judged in a separate task. `for_each` runs these tasks, by default one after the
-// other. To use several threads, pass a `for_each` that runs the tasks in parallel. The result does
-// not depend on the number of threads.
+// `for_each` runs one task per counter. Pass a parallel version to use several threads; the result
+// stays the same.
 //
 // REQUIRES: validate_history(history) returns an empty string; options.max_clock_error_ns >= 0; the
 // history has fewer than 2^32 - 1 operations.
 CheckResult check_history(const History& history, const CheckOptions& options,
                           const ForEach& for_each = for_each_in_order);
 
-// Returns an empty string if the history is well-formed, and otherwise one sentence about the first
-// malformed operation. For example, it is an error if:
-// - an operation returns before it was invoked,
-// - a client uses the same sequence number twice, or
-// - a client starts an operation before its previous one has ended.
+// Returns an empty string if the history is well-formed. Otherwise, describes the first malformed
+// operation. For example, a client's operations must not overlap or share a sequence number.
 std::string validate_history(const History& history);
 
 // Replays the operations of `history` in the order given by `linearization`, and checks that each

@@ -25,9 +25,7 @@ class ContradictionFinder {
       : ops_(ops), beam_width_(beam_width) {}
 
   // Returns a small set of operations whose answers contradict each other, or an empty list if none
-  // is found. The search starts with all operations that were answered at or before `time`. It then
-  // drops those that are not needed for the contradiction: first in large groups, then in smaller
-  // and smaller ones.
+  // is found. Only answers given at or before `time` count.
   std::vector<uint32_t> find(int64_t time) {
     std::vector<uint32_t> found;
     for (const Completed& op : ops_.completed) {
@@ -38,6 +36,8 @@ class ContradictionFinder {
     }
     std::sort(found.begin(), found.end());
     if (found.empty() || found.size() > kConsideredMax || !contradict(found)) return {};
+    // Drop the operations that the contradiction does not need: first in large chunks, then in
+    // smaller and smaller ones.
     for (size_t chunk = found.size(); chunk > 0; chunk /= 2) {
       for (size_t begin = 0; begin < found.size();) {
         const auto first = found.begin() + static_cast<ptrdiff_t>(begin);
@@ -56,11 +56,12 @@ class ContradictionFinder {
 
  private:
   // Returns true if the answers to the operations in `kept` are enough to prove that the history is
-  // not linearizable. To find out, the function erases all other answers and checks the history
-  // again. If a violation remains, the answers in `kept` must be to blame.
+  // not linearizable.
   // REQUIRES: `kept` is sorted.
   bool contradict(const std::vector<uint32_t>& kept) {
     if (kept.empty() || states_left_ == 0) return false;
+    // Erase all other answers and check the history again. If a violation remains, the answers in
+    // `kept` must be to blame.
     weaken(kept);
     CheckOptions options;
     options.budget = std::min(states_left_, kStatesPerTryMax);
@@ -82,20 +83,18 @@ class ContradictionFinder {
   }
 
   // Subtracts the cost of one linearizability check from states_left_, which limits the total work
-  // of this class. The cost grows with the size of the history and with the number of steps that
-  // the check took. Unanswered increments slow the check down, so they make each step cost more.
+  // of this class.
   void pay(const Budget& budget) {
     constexpr uint64_t kOpsPerState = 16;
     const uint64_t op_count = weaker_.completed.size() + weaker_.ambiguous.size();
+    // Unanswered increments slow the check down, so they make each step cost more.
     const uint64_t weight = 1 + weaker_.ambiguous.size() / kOpsPerState;
     const uint64_t cost = 10 + op_count / kOpsPerState + budget.spent_count() * weight;
     states_left_ -= std::min(states_left_, cost);
   }
 
   // Builds weaker_, a copy of the history in which only the operations in `kept` have answers.
-  // Checking this copy shows whether these answers alone cause a violation. In the copy:
-  // - Other successful increments become unanswered ones, which may or may not have taken effect.
-  // - Other reads and rejected increments are left out, because they do not change the counter.
+  // Other reads and rejected increments are left out, because they do not change the counter.
   void weaken(const std::vector<uint32_t>& kept) {
     weaker_.clear();
     weaker_.history = ops_.history;
@@ -116,11 +115,11 @@ class ContradictionFinder {
       weaker_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // Now add the successful increments that are not in `kept`. Leave out their answers, so that
-    // the check may assume either that they took effect or that they did not. Skip increments that
-    // were invoked after all operations in `kept` had returned, because they came too late to
-    // matter.
+    // Add the other successful increments as unanswered ones, which may or may not have taken
+    // effect.
     for (const Completed& op : ops_.completed) {
+      // An increment that was invoked after all operations in `kept` had returned came too late to
+      // matter.
       if (!op.is_increment() || op.invoke > ret_max || is_kept(op.index)) continue;
       const Operation& whole = (*ops_.history)[op.index];
       weaker_.ambiguous.push_back({.delta = whole.delta,

@@ -58,9 +58,8 @@ constexpr uint32_t kNoNode = ~uint32_t{0};
 // charged this much against the checker's memory limit.
 constexpr uint64_t kHeightBytes = 128;
 
-// All unanswered increments that have the same delta, such as all increments by 10. They are
-// interchangeable, so the checker always picks the oldest one that it has not picked yet. It
-// therefore only has to remember a count: 3 means that it has picked the three oldest.
+// All unanswered increments that have the same delta. They are interchangeable, so the checker uses
+// them oldest first, and only has to count how many it has used.
 struct Level {
   uint64_t delta = 0;
   uint32_t released_count = 0;    // how many were invoked by the current stage's time limit
@@ -69,12 +68,11 @@ struct Level {
 
 // Returns the distinct deltas of the increments in `pool`, from the smallest to the largest.
 std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
-  // Collect the delta of each increment. Skip most duplicates right away, so that there is less to
-  // sort. To keep this fast, compare each delta only with the first kFew that were collected. There
-  // are rarely more distinct deltas than that. Any remaining duplicates are removed after sorting.
   std::vector<uint64_t> deltas;
   constexpr size_t kFew = 16;
   for (const PoolOp& op : pool) {
+    // Skip most duplicates right away, so that there is less to sort. For speed, compare only with
+    // the first kFew deltas: there are rarely more distinct ones.
     const size_t known = std::min(deltas.size(), kFew);
     if (std::find(deltas.begin(), deltas.begin() + static_cast<ptrdiff_t>(known), op.delta) ==
         deltas.begin() + static_cast<ptrdiff_t>(known)) {
@@ -86,13 +84,8 @@ std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
   return deltas;
 }
 
-// Implements fill_chain(), which explains jumps in a counter's value. If one read returns 5 and the
-// next returns 8, increments whose clients got no answer must have added 3. This class finds such
-// increments for one jump after the other.
-//
-// Sometimes only a minimum is known. If "add 1, but not above 7" was rejected, the counter had
-// reached at least 7. Starting from 0, seven increments by 1 explain this, and so does one
-// increment by 10. The class keeps both explanations until later operations show which one fits.
+// Implements fill_chain(): finds the unanswered increments that explain each jump in a counter's
+// value. If one read returns 5 and the next returns 8, such increments must have added 3.
 class ChainFiller {
  public:
   ChainFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
@@ -116,6 +109,8 @@ class ChainFiller {
         if (!expand(node, s)) return Answer::kUndecided;
       }
       if (by_height_.empty()) return Answer::kViolation;
+      // If only a minimum is known for the counter, such as "at least 7", solutions may reach
+      // different values. Keep them all until later operations show which one fits.
       frontier_.clear();
       for (const auto& [height, nodes] : by_height_) {
         if (!budget_.make_room(frontier_, nodes.size())) return Answer::kUndecided;
@@ -159,8 +154,8 @@ class ChainFiller {
   }
 
   // Returns true if the search can skip the requirement stages_[s], because meeting the next
-  // requirement also meets this one. For example, the counter must reach "at least 5 by time 10",
-  // and then "8 by time 20". If increments can bring it to 8 by time 10, it passes 5 on the way.
+  // requirement also meets this one. For example, a counter that reaches 8 in time has also reached
+  // "at least 5".
   bool is_implied_by_next(uint32_t s) const {
     // One jump in the counter's value can have several requirements. Never skip the last of them,
     // because it says where the jump ends.
@@ -198,11 +193,9 @@ class ChainFiller {
     return true;
   }
 
-  // Tries to explain how the counter rose from `from` by exactly `amount`. Picks unanswered
-  // increments that add up to `amount`, largest first: for 12, it prefers 10 + 1 + 1 to twelve
-  // increments by 1. Increments that nodes_[node] needs to explain earlier rises are not available.
-  //
-  // Returns false only if the search has reached its limit on steps or memory.
+  // Tries to extend the partial solution `node` with unanswered increments that raise the counter
+  // from `from` by exactly `amount`. Returns false only if the search has run out of steps or
+  // memory.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
     if (!budget_.spend() || !budget_.make_room(used_, levels_.size()) ||
         !budget_.make_room(nodes_, 1)) {
@@ -212,7 +205,9 @@ class ChainFiller {
     used_.resize(used_.size() + levels_.size());
     std::copy_n(used_by(node), levels_.size(), used_by(candidate));
     uint64_t rest = amount;
+    // Pick the largest increments first: for 12, prefer 10 + 1 + 1 to twelve increments by 1.
     for (size_t k = levels_.size(); k-- > 0 && rest > 0;) {
+      // Increments that this solution has already used for earlier jumps are not available.
       const uint64_t left = levels_[k].released_count - used_by(candidate)[k];
       const uint64_t taken = std::min(left, rest / levels_[k].delta);
       used_by(candidate)[k] += static_cast<uint32_t>(taken);
@@ -237,22 +232,16 @@ class ChainFiller {
     return budget_.spend(comparison_count / kComparisonsPerState);
   }
 
-  // Keeps only the best ways to bring the counter to a certain value. `candidate` is a new way, and
-  // `others` holds the best ones so far. A way is better if it leaves more small increments unused,
-  // because small increments can make more different sums later (see leaves_finer()).
-  //
-  // Returns false if one of `others` is at least as good as `candidate`. Otherwise, adds
-  // `candidate` to `others`, removes the elements that are worse, and returns true.
+  // Adds the solution `candidate` to the list `others` and returns true, unless the list already
+  // has one that is at least as good (see leaves_finer()). Solutions are indexes into nodes_.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
-      // Drop `candidate` if an existing solution is at least as good.
-      //
-      // Returning in mid-loop is safe, because nothing has been removed from `others` in this case.
-      // No element of `others` is worse than another, so `candidate` cannot both replace one
-      // element and lose to a second.
+      // Returning in mid-loop is safe, because nothing has been removed from `others` yet. No
+      // element is worse than another, so `candidate` cannot beat one element and lose to a second.
       if (leaves_finer(other, candidate)) return false;
+      // Remove the solutions that are worse than `candidate`.
       if (!leaves_finer(candidate, other)) others[kept++] = other;
     }
     others.resize(kept);
@@ -295,9 +284,8 @@ class ChainFiller {
       }
       filling.ends[nodes_[path[i]].stage] = static_cast<uint32_t>(filling.ops.size());
     }
-    // filling.ends[s] is the position in filling.ops at which the increments for stages_[s] end.
-    // The loop above has left it at 0 for the stages that run() skipped. A skipped stage has no
-    // increments, so give it the same end as the stage before it.
+    // The stages that run() skipped still have an end of 0. They use no increments, so give each of
+    // them the same end as the stage before it.
     for (size_t s = 1; s < stages_.size(); ++s) {
       filling.ends[s] = std::max(filling.ends[s], filling.ends[s - 1]);
     }
@@ -309,18 +297,15 @@ class ChainFiller {
   std::vector<Level> levels_;
   size_t released_ = 0;
   std::vector<Node> nodes_;  // element 0 is the starting point, which uses no increments
-  // A table that counts the increments used by each partial solution. It has one row per solution
-  // and one column per delta. With the deltas 1 and 10, for example, the row {2, 3} means two
-  // increments by 1 and three increments by 10. The table is stored row by row. Its rows are in the
-  // order of nodes_, and its columns in the order of levels_.
+  // How many increments of each delta each partial solution uses. This table is stored row by row,
+  // with one row per element of nodes_ and one column per element of levels_.
   std::vector<uint32_t> used_;
   // The explanations that are still possible for the part of the history that run() has processed
   // so far. run() tries to extend each of them in its next step. Each element is an index into
   // nodes_.
   std::vector<uint32_t> frontier_;
-  // The new partial solutions that run() has made by extending those in frontier_. The key is the
-  // counter value that a solution reaches, and each solution is an index into nodes_. When all of
-  // frontier_ has been extended, the new solutions replace it.
+  // The new partial solutions that will replace those in frontier_, grouped by the counter value
+  // that they reach. Each solution is an index into nodes_.
   std::map<uint64_t, std::vector<uint32_t>> by_height_;
 };
 

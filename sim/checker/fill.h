@@ -31,12 +31,11 @@
 
 namespace tally::sim::checker {
 
-// A jump in the counter's value that no successful operation has caused. For example, a read
-// returns 5, and the next successful operation is a read that returns 8 at time 100. The missing 3
-// must come from increments whose clients got no answer, and must have been added by time 100.
+// A jump in the counter's value that no successful operation has caused. If one read returns 5 and
+// the next returns 8, unanswered increments must have added the missing 3.
 //
-// `from`, `low` and `high` are counter values that MonotoneSolver::height() has made unsigned. If a
-// counter only falls, height() also mirrors its values, so that the counter appears to rise.
+// All values here are heights: unsigned numbers that rise even if the counter falls (see
+// MonotoneSolver::height()).
 struct Stage {
   // The counter's value before the jump, which is the result of the previous successful operation.
   uint64_t from;
@@ -57,34 +56,31 @@ struct Stage {
 };
 
 // An increment whose client never learned whether it took effect. The checker may use it to explain
-// a jump in the counter's value: if one read returned 5 and the next returned 8, such an increment
-// may have added the missing 3.
+// a change of the counter that no successful operation has caused.
 struct PoolOp {
   uint64_t delta;  // always positive, because the signs are reversed if the counter falls
   int64_t invoke;
   uint32_t index;  // position in the history
 };
 
-// The result of fill_chain() and fill_any(). These functions find out which increments took effect
-// although their clients got no answer. For example, if the counter jumped from 5 to 8 between two
-// successful operations, they could choose an increment by 1 and an increment by 2.
+// The result of fill_chain() and fill_any(): the unanswered increments that explain the jumps in
+// the counter's value.
 struct Filling {
   // The increments whose clients got no answer, but which took effect according to the checker.
   // They are listed in the order in which they took effect. Each element is the position of an
   // increment in the history.
   std::vector<uint32_t> ops;
-  // Divides `ops` into one range for each jump in the counter's value. ends[i] is the end of the
-  // range for jump i. For example, {2, 3} means that ops[0] and ops[1] caused the first jump, and
-  // ops[2] caused the second.
+  // Says which elements of `ops` belong to which Stage: those of stage i end just before
+  // ops[ends[i]]. For example, {2, 3} gives ops[0] and ops[1] to the first stage, and ops[2] to the
+  // second.
   std::vector<uint32_t> ends;
 };
 
-// Says where fill_chain() or fill_any() failed. These functions get a list of requirements, such as
-// "the counter reached 8 by time 100". `stage` is the index of the requirement that failed.
-// - After kViolation: the available increments cannot meet both this requirement and all earlier
-//   ones.
-// - After kUndecided: the function reached its limit on work or memory at this requirement.
+// Says where fill_chain() or fill_any() failed.
 struct FillFailure {
+  // An index into the list of stages that the function was given.
+  // - After kViolation: no choice of increments satisfies this stage and all earlier ones.
+  // - After kUndecided: the limit on work or memory was reached at this stage.
   uint32_t stage = 0;
 };
 
@@ -106,9 +102,7 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// Finds unanswered increments in `pool` that explain the jumps in a counter's value, which are
-// listed in `stages`. Sets `filling` if it succeeds, and otherwise `failure`. This function is
-// slower than fill_chain() above, but works for any deltas, such as 3 and 5.
+// Does the same as fill_chain(), but is slower and works for any deltas, such as 3 and 5.
 //
 // REQUIRES:
 // - The exact size of each jump is known (Stage::is_exact()).

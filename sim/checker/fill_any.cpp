@@ -45,14 +45,12 @@ constexpr uint64_t kSubsetWorkMax = 200'000'000;
 // The maximum number of dead ends that the search remembers. A dead end is a situation from which
 // the search had to backtrack. Remembering it saves exploring it a second time, but costs memory.
 constexpr size_t kDeadEndCountMax = 1'000'000;
-// The checker gives up after a certain number of search steps ("states"). A step takes longer if
-// there are many classes, which are groups of increments by the same amount. So a step that loops
-// over the classes counts as one extra step for every this many classes.
+// Looping over many distinct deltas takes time, so it counts against the checker's limit on search
+// steps. This many deltas cost one step.
 constexpr uint64_t kClassesPerState = 1024;
 
-// All unanswered increments that have the same delta, such as all increments by 10. They all have
-// the same effect on the counter. So the search always picks the oldest one that it has not used
-// yet, and only has to remember how many it has used.
+// All unanswered increments that have the same delta. They are interchangeable, so the search uses
+// them oldest first, and only has to count how many it has used.
 struct Class {
   uint64_t delta;
   std::vector<uint32_t> indexes;  // positions in the history, sorted by invocation
@@ -64,10 +62,8 @@ struct Class {
 
 constexpr size_t kNoLimit = ~size_t{0};
 
-// The limits for one pass of the search. If the counter jumped from 5 to 8 between two successful
-// operations, the search looks for increments with an unknown outcome that add up to 3. The first
-// pass has low limits, so it ends quickly. If it finds no solution, the search starts a new pass
-// with higher limits.
+// The limits for one pass of the search. The first pass has low limits, so it ends quickly. If it
+// finds no solution, the search starts over with higher limits.
 struct Pass {
   // The maximum number of unanswered increments that the search may combine to explain one jump in
   // the counter's value. With a maximum of 2, a jump by 12 can be 10 + 2, but not 10 + 1 + 1.
@@ -76,12 +72,8 @@ struct Pass {
   // change of the counter. For a change from 5 to 8, for example, +3 is one combination, and +1
   // with +2 is another.
   size_t choice_max;
-  // Limits the search to recent increments. With 64, for example, the search builds its sums only
-  // from the deltas of the last 64 increments that were invoked by the jump's deadline. This saves
-  // time and is usually enough, because most increments take effect soon after they are invoked.
-  //
-  // An older increment may still complete a sum. For example, if exactly 3 is missing, any unused
-  // increment by 3 will do.
+  // The search takes its deltas from only this many of the most recent increments. This saves time
+  // and is usually enough, because most increments take effect soon after they are invoked.
   size_t recent_max;
   // How many times the search may backtrack in this pass. If that is not enough, the search starts
   // over with the next pass, which has higher limits.
@@ -125,18 +117,14 @@ struct Frame {
   bool tries_all = false;
 };
 
-// An entry in a list of the unused increments. The list has one entry per delta, largest first.
-// Each entry also summarises the suffix of the list that starts with it, in `divisor` and `total`.
-//
-// The summary lets the search see early that a sum cannot be reached. For example, increments by 6
-// and 4 can never add up to 7, because both are even.
+// An entry in a list of the unused increments, which has one entry per delta, largest first. It
+// also summarises the rest of the list, so that the search can rule out impossible sums early.
 struct Suffix {
   uint32_t cls;
   uint64_t left;  // the number of unused increments in this class
   uint64_t delta;
-  // The greatest common divisor of the deltas in this entry and all later entries of the list. Any
-  // sum of these deltas is a multiple of it. For example, 6 and 4 have the divisor 2, so they
-  // cannot add up to an odd number.
+  // The greatest common divisor of the deltas in this entry and all later ones. These deltas can
+  // only add up to multiples of it: 6 and 4 can never make 7.
   uint64_t divisor;
   // The sum of all increments in this entry and all later entries of the list. If the search needs
   // a larger sum, it can give up on these increments without trying any combination of them.
@@ -144,8 +132,7 @@ struct Suffix {
 };
 
 // Implements fill_any(): searches for unanswered increments that explain the jumps in the counter's
-// value. For example, if one client saw the value 5 and the next saw 8, unanswered increments must
-// have added 3 in between. Call run() only once on each instance.
+// value. Call run() only once on each instance.
 class AnyFiller {
  public:
   AnyFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
@@ -202,9 +189,7 @@ class AnyFiller {
     frames_.pop_back();
   }
 
-  // Runs the search once, within the limits in `pass`. Wherever the counter jumped between two
-  // successful operations, say from 5 to 8, the search looks for increments with an unknown outcome
-  // that add up to the difference. Returns:
+  // Runs the search once, within the limits in `pass`. Returns:
   // - kOk if it found a solution, which is then in frames_.
   // - kViolation if it tried everything, and there is no solution.
   // - kNotApplicable if it found no solution, but `pass` did not let it try everything.
@@ -226,12 +211,8 @@ class AnyFiller {
     return Answer::kOk;
   }
 
-  // Starts work on the next jump in the counter's value, such as from 5 to 8. Lists combinations of
-  // increments that add up to the jump, and pushes the list onto the stack frames_. The list stays
-  // empty if the search has already failed at this jump with the same increments left. The search
-  // then backtracks at once.
-  //
-  // Returns false if the checker has reached its limit on steps or memory.
+  // Pushes a frame for the next jump in the counter's value, with the combinations of increments to
+  // try for it. Returns false if the checker has run out of steps or memory.
   bool enter(const Pass& pass) {
     const size_t stage = frames_.size();
     if (!budget_.hold(sizeof(Frame))) return false;
@@ -242,6 +223,8 @@ class AnyFiller {
       ++classes_[class_of(pool_[released_].delta)].released_count;
       ++released_;
     }
+    // If the search has already failed at this jump with the same increments left, list no
+    // combinations. The search then backtracks at once.
     if (dead_end_hashes_.count({stage, used_hash_}) > 0 &&
         dead_ends_.count({stage, used_counts()}) > 0) {
       return true;
@@ -266,11 +249,9 @@ class AnyFiller {
     }
   }
 
-  // Tries the next combination of increments that adds up to the current jump in the counter's
-  // value. For a jump from 10 to 15, for example, 3 + 2 may follow 4 + 1. Returns:
-  // - true if there was another combination.
-  // - false if all have been tried. The search has then backtracked to the previous jump.
-  // - nullopt if the search has reached its limit on work.
+  // Tries the next combination of increments for the current jump, and returns true. If none is
+  // left, backtracks to the previous jump and returns false. Returns nullopt if the budget has run
+  // out.
   std::optional<bool> advance() {
     Frame& frame = frames_.back();
     if (frame.next > 0) take_back(frame.choices[frame.next - 1]);
@@ -292,15 +273,12 @@ class AnyFiller {
     return false;
   }
 
-  // Records that the search has hit a dead end and must backtrack, so that it need not explore the
-  // same dead end again. The record says how far the search had got (an index into stages_), and
-  // which increments it had used to get there.
-  //
-  // The records only save time. So the function adds no more once there are kDeadEndCountMax of
-  // them, or once they take half of the allowed memory.
+  // Records the current state of the search as a dead end, so that the search need not explore it
+  // again.
   void remember_dead_end() {
     constexpr uint64_t kOverheadBytes = 192;
     const uint64_t bytes = classes_.size() * sizeof(uint32_t) + kOverheadBytes;
+    // The records only save time, so it is safe to stop adding them when they take too much memory.
     if (dead_ends_.size() >= kDeadEndCountMax ||
         dead_end_bytes_ + bytes > budget_.bytes_max() / 2 || !budget_.hold(bytes)) {
       return;
@@ -310,17 +288,13 @@ class AnyFiller {
     dead_end_hashes_.insert({frames_.size() - 1, used_hash_});
   }
 
-  // Returns the hash of an increment that has the delta classes_[c].delta. All increments with the
-  // same delta have the same hash. The hash of a set of increments is the sum of their hashes, so
-  // their order does not matter (see used_hash_).
+  // Returns the hash of an increment with the delta classes_[c].delta.
   static uint64_t hash_of(uint32_t c) {
     const uint64_t bits = (uint64_t{c} + 1) * 0x9E3779B97F4A7C15U;
     return (bits ^ (bits >> 32)) * 0xD6E8FEB86659FD93U;
   }
 
-  // Returns how many increments the search has used so far, with one count per delta, smallest
-  // delta first. With the deltas 3 and 5, for example, {2, 0} means two increments by 3 and none by
-  // 5. dead_ends_ stores such lists, to recognise choices that have already failed.
+  // Returns how many increments of each delta the search has used so far, smallest delta first.
   std::vector<uint32_t> used_counts() const {
     std::vector<uint32_t> counts;
     counts.reserve(classes_.size());
@@ -339,9 +313,8 @@ class AnyFiller {
     return true;
   }
 
-  // Lists combinations of unused increments that add up to `amount`, such as 4 + 1 and 3 + 2 for 5.
-  // Stores them in frames_.back().choices. `pass` limits the number and the length of the
-  // combinations. Returns false if the checker has reached its limit on work or memory.
+  // Stores combinations of unused increments that add up to `amount` in the top frame, within the
+  // limits in `pass`. Returns false if the checker has run out of steps or memory.
   bool list_choices(const Pass& pass, uint64_t amount) {
     const size_t single = class_of(amount);
     if (single < classes_.size() && classes_[single].delta == amount &&
@@ -379,11 +352,12 @@ class AnyFiller {
     Choice& choice = frame.choices[0];
     const uint64_t amount = amount_of(frames_.size() - 1);
     if (!budget_.spend(1 + list_suffixes(amount) / kClassesPerState)) return std::nullopt;
+    // The part of `amount` that is still missing.
     uint64_t rest = choice.empty() ? amount : 0;
-    // The loop collects increments that add up to `amount`, largest first. `rest` is the amount
-    // that is still missing. The next increment to try adds suffixes_[at].delta.
+    // The position in suffixes_ of the next delta to try.
     size_t at = 0;
     bool back = !choice.empty();
+    // Collect increments, largest first, until they add up to `amount`.
     while (back || rest > 0) {
       if (!budget_.spend()) return std::nullopt;
       if (back) {
@@ -399,10 +373,10 @@ class AnyFiller {
       choice.push_back({suffix.cls, static_cast<uint32_t>(count)});
       rest -= count * suffix.delta;
     }
-    // The vector `choice` may have grown, so count it against the memory limit. A rough estimate is
-    // enough: count either the vector or the rest of the frame, whichever is larger. The larger
-    // part is always at least half of the total.
+    // `choice` may have grown, so count its size against the memory limit.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
+    // Charge only the larger of this size and the frame's fixed overhead. That is accurate enough,
+    // because it is at least half of their sum.
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
       frame.held_bytes = bytes;
@@ -432,9 +406,7 @@ class AnyFiller {
     return at + 1;
   }
 
-  // Finds a group of equal increments, such as all increments by 5, in the list of increments that
-  // the search can still use (suffixes_). The group is classes_[cls]. Returns its position in the
-  // list, which is sorted from the largest increments to the smallest.
+  // Returns the position in suffixes_ of the entry for classes_[cls].
   size_t place_of(uint32_t cls) const {
     const auto it =
         std::lower_bound(suffixes_.begin(), suffixes_.end(), classes_[cls].delta,
@@ -442,9 +414,8 @@ class AnyFiller {
     return static_cast<size_t>(it - suffixes_.begin());
   }
 
-  // Fills suffixes_ with the increments from which a sum of `amount` can be built: those that are
-  // still unused and add less than `amount`. The list has one element per delta, largest first.
-  // Returns how many deltas were examined, so that the caller can charge this work to the budget.
+  // Fills suffixes_ with the unused increments whose delta is less than `amount`. Returns how many
+  // deltas were examined, so that the caller can charge this work to the budget.
   uint64_t list_suffixes(uint64_t amount) {
     suffixes_.clear();
     const size_t end = class_of(amount);
@@ -461,15 +432,12 @@ class AnyFiller {
     return end;
   }
 
-  // Fills candidates_ with the deltas from which a sum of `amount` can be built, largest first. For
-  // example, if `amount` is 10 and increments by 3, 7 and 12 are still unused, the candidates are 7
-  // and 3. To save time, the function looks only at the last `pass.recent_max` increments that were
-  // invoked by the current jump's deadline.
-  //
+  // Fills candidates_ with the deltas from which a sum of `amount` can be built, largest first.
   // Returns an upper limit for the number of increments in the sum, or 0 if there are no
   // candidates.
   uint64_t list_candidates(const Pass& pass, uint64_t amount) {
     candidates_.clear();
+    // To save time, look only at the last increments that were invoked by the jump's deadline.
     if (released_ > pass.recent_max) {
       left_out_ = true;
       for (size_t i = released_ - pass.recent_max; i < released_; ++i) {
@@ -488,9 +456,8 @@ class AnyFiller {
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
-    // A sum can contain all `left_count` increments counted above, plus one more. The extra one may
-    // be an older increment that this function has skipped: if exactly 3 is missing at the end, the
-    // search takes any unused increment by 3, because that is quick to look up.
+    // Add 1, because extend() may complete a sum with an older increment that was not counted
+    // above.
     return kept == 0 ? 0 : left_count + 1;
   }
 
@@ -505,6 +472,8 @@ class AnyFiller {
   bool extend(const Pass& pass, size_t size, uint64_t amount, size_t begin) {
     if (!budget_.spend()) return false;
     if (size == 1) {
+      // The last increment of a sum need not be a recent one. If exactly 3 is missing, any unused
+      // increment by 3 will do.
       const size_t c = class_of(amount);
       if (c < classes_.size() && c <= choice_.back().cls && classes_[c].delta == amount &&
           classes_[c].left() > taken_of(c)) {
@@ -546,28 +515,24 @@ class AnyFiller {
                                                [&](const Part& part) { return part.cls == c; }));
   }
 
-  // Tests whether some of the unanswered increments add up to one jump in the counter's value,
-  // stages_[stage]. Returns true if they do, or if the test would take too long.
-  //
-  // The test is optimistic: it may use every increment that was invoked early enough, even if the
-  // increment is also needed elsewhere. So false means that nothing can have caused the jump, and
-  // the history is not linearizable.
+  // Returns false if no subset of the unanswered increments adds up to the jump stages_[stage],
+  // which proves a violation. Returns true if one does, or if the test would take too long.
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
+    // Be optimistic: count every increment that was invoked early enough, even if another jump
+    // needs it too.
     std::vector<uint64_t> counts(classes_.size(), 0);
     for (const PoolOp& op : pool_) {
       if (op.invoke > stages_[stage].limit) break;
       if (op.delta <= amount) ++counts[class_of(op.delta)];
     }
-    // The code below computes all sums that subsets of the increments can have. To make this
-    // faster, merge equal increments into groups of 1, 2, 4 and so on. For example, 10 equal
-    // increments become groups of 1, 2, 4 and 3 (the remainder). The possible sums stay the same,
-    // because any number from 0 to 10 can be made from these four groups.
     std::vector<uint64_t> summands;
     uint64_t divisor = 0;
     for (size_t c = 0; c < classes_.size(); ++c) {
       uint64_t left = std::min(counts[c], amount / classes_[c].delta);
       if (left > 0) divisor = std::gcd(divisor, classes_[c].delta);
+      // To save work below, merge equal increments into groups of 1, 2, 4 and so on. No sum is
+      // lost: 10 increments become groups of 1, 2, 4 and 3, which can make any count up to 10.
       for (uint64_t part = 1; left > 0; part *= 2) {
         part = std::min(part, left);
         left -= part;
@@ -579,6 +544,7 @@ class AnyFiller {
     const uint64_t bit_count = amount / divisor + 1;
     const uint64_t word_count = bit_count / 64 + 1;
     if (word_count > kSubsetWorkMax / summands.size()) return true;
+    // Compute all possible sums. Bit i is set if some of the increments add up to i * divisor.
     std::vector<uint64_t> sums(word_count, 0);
     sums[0] = 1;
     for (const uint64_t summand : summands) {
@@ -618,14 +584,11 @@ class AnyFiller {
   // invocation time. The remaining increments were invoked too late to have caused the current jump
   // in the counter's value.
   size_t released_ = 0;
-  // The stack of the backtracking search. The search goes through the jumps in the counter's value,
-  // such as from 5 to 8, and chooses increments that add up to each jump. The stack has one frame
-  // for each jump reached so far, with the current jump on top.
+  // The stack of the backtracking search. It has one frame for each jump in the counter's value
+  // that the search has reached, with the current jump on top.
   std::vector<Frame> frames_;
-  // The dead ends from which the search had to backtrack, so that it need not explore them again.
-  // Each entry consists of:
-  // - how far the search had got, as an index into stages_,
-  // - which increments it had used to get there, as returned by used_counts().
+  // The states from which the search had to backtrack, so that it need not explore them again. Each
+  // entry is an index into stages_, and the result of used_counts() at that point.
   std::set<std::pair<size_t, std::vector<uint32_t>>> dead_ends_;
   // The same entries as in dead_ends_, but with each vector replaced by a hash (see used_hash_).
   // Hashes are much faster to compare than vectors. So the search looks here first, and looks into
@@ -633,13 +596,11 @@ class AnyFiller {
   std::set<std::pair<size_t, uint64_t>> dead_end_hashes_;
   // The memory that dead_ends_ and dead_end_hashes_ take, in bytes.
   uint64_t dead_end_bytes_ = 0;
-  // A hash of the increments that the search has used so far: the sum of their hash_of() values. It
-  // lets the search check quickly whether it is in a known dead end.
+  // A hash of all increments chosen for the jumps so far, for lookups in dead_end_hashes_. It is
+  // the sum of their hash_of() values, so their order does not matter.
   uint64_t used_hash_ = 0;
-  // The deltas from which the search may build the sum that it currently needs. For a sum of 12,
-  // these could be 10, 5 and 1. Each element is the index of the Class with that delta in classes_.
-  //
-  // Only the early, quick passes of the search use this list. The last pass uses suffixes_ instead.
+  // The deltas from which the search may build the current sum, as indexes into classes_. Only the
+  // early, quick passes use this list; the last pass uses suffixes_.
   std::vector<uint32_t> candidates_;
   // The unused increments from which the search may build the sum that it currently needs. There is
   // one element per delta, largest first. Only the last, exhaustive pass of the search uses this

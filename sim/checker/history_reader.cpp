@@ -306,22 +306,21 @@ uint64_t line_of(std::string_view text, size_t position) {
 }
 
 // Quickly checks that each client finished one operation before it began the next, and that its
-// sequence numbers increase. Each operation is compared only with the same client's previous
-// operation in the file.
-//
-// A failed check does not prove an error, because the lines of the file may just be unsorted. The
-// slower find_conflict() then decides.
+// sequence numbers increase.
 class LaneWatch {
  public:
   void add(const Operation& operation) {
     const auto [found, fresh] = lanes_.try_emplace(operation.client);
     Lane& lane = found->second;
+    // Compare only with the same client's previous operation in the file.
     if (!fresh && (!lane.return_ns || operation.invoke_ns < *lane.return_ns ||
                    operation.sequence <= lane.sequence)) {
       in_order_ = false;
     }
     lane = {operation.sequence, operation.return_ns};
   }
+  // False does not prove an error, because the lines of the file may just be unsorted. The slower
+  // find_conflict() then decides.
   bool in_order() const { return in_order_; }
 
  private:
@@ -409,10 +408,7 @@ Conflict find_overlap(const History& history) {
     return history[position].return_ns.value_or(std::numeric_limits<int64_t>::max());
   };
   Conflict found;
-  // Look for two operations of one client that overlap in time. The loop visits each client's
-  // operations in the order of their invocation. Of those visited so far, `longest` is the one that
-  // returns last. It is enough to compare each operation with `longest`: if it begins after
-  // `longest` has returned, all other earlier operations have returned too.
+  // Of the current client's operations visited so far, the one that returns last.
   size_t longest = 0;
   for (const size_t position : positions) {
     const Operation& a = history[longest];
@@ -421,6 +417,8 @@ Conflict find_overlap(const History& history) {
       longest = position;
       continue;
     }
+    // It is enough to compare with `longest`. Once it has returned, all other earlier operations
+    // have returned too.
     const bool overlap = !a.return_ns || b.invoke_ns < *a.return_ns;
     if (overlap && (found.reason.empty() || std::max(longest, position) < found.last())) {
       found = {longest, position, overlap_reason(a, b)};

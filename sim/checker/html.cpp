@@ -89,11 +89,10 @@ class Picture {
     return std::binary_search(result_.culprits.begin(), result_.culprits.end(), index);
   }
 
-  // Chooses the x-coordinates for a line that connects the operations in the order in which they
-  // took effect. The page shows each operation as a bar on a time axis. The line must touch each
-  // bar without ever running backwards in time. For each bar, the function computes the earliest
-  // and the latest point that the line can touch, and takes the middle.
+  // Chooses the x-coordinates for a line that connects the operations' bars in the order in which
+  // the operations took effect. The line must touch each bar without running backwards in time.
   void place_path() {
+    // Find the earliest point at which the line can touch each bar.
     int64_t earliest = 0;
     int64_t value = options_.initial;
     for (const size_t index : segment_.path) {
@@ -103,6 +102,7 @@ class Picture {
       if (op.status == Operation::Status::kUnknown) value += op.delta;
       steps_.push_back({index, earliest, value});
     }
+    // Find the latest such point, and take the middle between the two.
     int64_t latest = axis_.width();
     for (auto step = steps_.rbegin(); step != steps_.rend(); ++step) {
       latest = std::min(latest, axis_.effect_end_of(history_[step->index]));
@@ -216,6 +216,8 @@ class Picture {
       append("<path class=\"row\" d=\"M0 {}H{}\"/>", lane_middle(client), axis_.width());
     }
     out_ += '\n';
+    // SVG paints later shapes on top. In this order, the line does not cross out the bars' labels,
+    // and the bars do not hide the dots.
     const std::string dots = append_path();
     for (const size_t index : segment_.shown) append_bar(index);
     out_ += dots;
@@ -268,12 +270,8 @@ class Picture {
         escaped(label_of(op)));
   }
 
-  // Draws the line that connects the operations in the order in which they took effect. The line
-  // has a dot for each operation, but this function does not draw the dots. It returns their SVG
-  // code, so that the caller can draw them later.
-  //
-  // The caller must first draw the operations' bars, and then the dots. SVG paints later shapes on
-  // top, so the line does not cross out the bars' labels, and the bars do not hide the dots.
+  // Draws the line that connects the operations in the order in which they took effect. Returns the
+  // SVG code for the dots on the line, which the caller must draw later.
   std::string append_path() {
     if (steps_.empty()) return {};
     out_ += "<path class=\"path\" d=\"";

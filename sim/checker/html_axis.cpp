@@ -57,8 +57,7 @@ size_t Axis::place_of(int64_t time) const {
 }
 
 // Returns the median gap between neighbouring points on the time axis, in nanoseconds. The axis has
-// a point wherever an operation starts or ends. Gaps that are much longer than the median are drawn
-// shorter, so that they do not fill the picture.
+// a point wherever an operation starts or ends.
 uint64_t Axis::median_distance() const {
   std::vector<uint64_t> gaps;
   for (size_t i = 1; i < places_.size(); ++i) gaps.push_back(distance(places_[i - 1], places_[i]));
@@ -88,17 +87,19 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
   for (size_t i = 0; i < places_.size(); ++i) {
     if (i > 0) {
       const uint64_t gap = distance(places_[i - 1], places_[i]);
+      // Shorten gaps that are much longer than the median. Otherwise, a pause of an hour would
+      // squeeze everything else together.
       x = places_[i - 1].end + 6 + static_cast<int64_t>(24 * gap / (gap + median));
     }
     places_[i].begin = places_[i].end = x;
     for (const size_t index : ending[i]) {
       const int64_t needed = begin_of(history[index]) + label_width(history[index]);
       places_[i].end = std::max(places_[i].end, needed);
-      // The operation's bar may have been widened to fit its label. Operations that start just when
-      // this one returns must not appear to overlap it, so push the start of their bars to the
-      // right. But if this operation took no time, the push would move its own start too, and leave
+      // Skip an operation that took no time. The push below would move its own start too, and leave
       // no room for its label.
       if (invoke_of(history[index]) != places_[i].time) {
+        // This bar may have been widened to fit its label. Push the bars that start at this moment
+        // to the right, so that they do not appear to overlap it.
         places_[i].begin = std::max(places_[i].begin, needed);
       }
     }

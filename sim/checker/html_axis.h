@@ -10,10 +10,9 @@ namespace tally::sim::checker_html {
 
 inline constexpr int64_t kMargin = 16;  // in pixels, like all sizes on the page
 
-// Maps times to x-coordinates on the page, which shows each operation as a bar from its invocation
-// to its return. The axis is not to scale. It keeps all invocations and returns in the right order,
-// but spaces them so that each bar is wide enough for its label. Long pauses are shortened, because
-// a pause of an hour would otherwise squeeze everything else together.
+// Maps times to x-coordinates on the page, which shows each operation as a bar. The axis keeps
+// times in order, but is not to scale: bars are widened to fit their labels, and long pauses are
+// shortened.
 class Axis {
  public:
   struct Place {
@@ -21,9 +20,8 @@ class Axis {
     // Each operation is drawn as a bar. If an operation is invoked at `time`, its bar begins at
     // this x-coordinate, in pixels.
     int64_t begin;
-    // The x-coordinate, in pixels, at which the bars of operations that return at `time` end. One
-    // moment normally has just one x-coordinate, so `end` equals `begin`. But if an operation is
-    // invoked and returns at the same moment, `end` lies further right, so that its label fits.
+    // If an operation returns at `time`, its bar ends at this x-coordinate, in pixels. The value
+    // equals `begin`, unless an operation that took no time needs room for its label here.
     int64_t end;
   };
 
@@ -40,9 +38,9 @@ class Axis {
     return op.return_ns ? places_[place_of(return_of(op))].end : width_ - kMargin / 2;
   }
   // Returns the x-coordinate of the latest moment at which the operation can have taken effect.
-  // This is normally the end of its bar. An unanswered operation can take effect even after its
-  // client has stopped waiting, so the result is then the right edge of the picture.
   int64_t effect_end_of(const Operation& op) const {
+    // An unanswered operation can take effect even after its client has stopped waiting, so use the
+    // right edge of the picture.
     return op.status == Operation::Status::kUnknown ? width_ - kMargin / 2 : end_of(op);
   }
   int64_t width() const { return width_; }

@@ -121,6 +121,7 @@ class Loader {
     const Operation& op = history_[index];
     const int64_t delta = op.kind == Operation::Kind::kAdd ? op.delta : 0;
     const Wide pre = Wide{op.value} - delta;
+    // The value before the operation must fit into 64 bits.
     if (pre < kValueMin || pre > kValueMax) {
       return fail(index, fmt::format("Counter {}: {} can only have started from a value outside 64 "
                                      "bits.",
@@ -142,12 +143,13 @@ class Loader {
   }
 
   // Records what a rejected increment proves about the counter's value. For example, if "add 5, but
-  // do not exceed 20" was rejected, the counter must have been above 15. Even an increment without
-  // bounds can be rejected, if its result would overflow a 64-bit integer.
+  // do not exceed 20" was rejected, the counter must have been above 15.
   bool load_rejected(uint32_t index) {
     const Operation& op = history_[index];
+    // Even an increment without bounds can be rejected, if its result would overflow 64 bits.
     const Wide low = std::max<Wide>(Wide{lower_of(op)} - op.delta, kValueMin);
     const Wide high = std::min<Wide>(Wide{upper_of(op)} - op.delta, kValueMax);
+    // An increment that would succeed at every value of the counter cannot be rejected.
     if (low == kValueMin && high == kValueMax) {
       return fail(index, fmt::format("Counter {}: {} was refused, but no value of the counter "
                                      "justifies this.",

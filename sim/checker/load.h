@@ -1,11 +1,5 @@
 // Splits a history by counter, and converts the operations of each counter into the form that the
 // checker's algorithms use.
-//
-// Some answers are impossible, whatever the other operations did:
-// - An increment succeeded, but its result is outside of its own bounds.
-// - An increment succeeded, but its result minus its delta does not fit into 64 bits.
-// - An increment was rejected, although it would succeed at every value of the counter.
-// load_counter reports such operations as violations, so the algorithms never see them.
 #pragma once
 
 #include <cstdint>
@@ -39,9 +33,10 @@ struct Grouping {
 
 Grouping group_by_counter(const History& history);
 
-// Fills `ops` with the operations on the given counter, and returns kOk. If an operation has an
-// answer that can never be correct, returns kViolation instead, and `why` names the operation. For
-// example, "add 1, but do not exceed 10" can never return 11.
+// Fills `ops` with the operations on the given counter, and returns kOk.
+//
+// Returns kViolation and sets `why` if an answer is impossible in itself, so the algorithms never
+// see such answers. For example, "add 1, but do not exceed 10" can never return 11.
 Answer load_counter(const History& history, const CheckOptions& options, const Grouping& grouping,
                     size_t counter, CounterOps& ops, Explanation& why);
 

@@ -37,18 +37,16 @@ struct Completed {
 };
 
 // An increment that the server rejected, because the new value would have been out of bounds.
-//
-// The increment would have succeeded at any counter value from `forbidden_low` to `forbidden_high`,
-// both inclusive. So the counter must have been outside this range. For example, "add 1, but do not
-// exceed 10" has forbidden_high == 9. If the increment would have been rejected at every value, the
-// range is empty: forbidden_low > forbidden_high.
 struct Rejected {
+  // The increment would have succeeded at any value in this inclusive range, so the counter must
+  // have been outside it. For example, "add 1, but do not exceed 10" has forbidden_high == 9.
   int64_t forbidden_low;
   int64_t forbidden_high;
   int64_t invoke;
   int64_t ret;
   uint32_t index;  // position in the history
 
+  // Returns true if the increment would have been rejected at every value of the counter.
   bool forbids_nothing() const { return forbidden_low > forbidden_high; }
   bool admits(int64_t value) const { return value < forbidden_low || value > forbidden_high; }
 };
@@ -73,10 +71,9 @@ struct CounterOps {
   std::vector<Completed> completed;
   std::vector<Rejected> rejected;
   std::vector<Ambiguous> ambiguous;
-  // `has_positive` is true if the counter may have risen, and `has_negative` is true if it may have
-  // fallen. A counter that moves in only one direction is usually much faster to check, because its
-  // values reveal the order of the operations. Rejected increments do not set these flags, because
-  // they did not change the counter.
+  // Whether the counter may have risen or fallen; rejected increments do not count. A counter that
+  // moves in only one direction is usually much faster to check, because its values reveal the
+  // order of the operations.
   bool has_positive = false;
   bool has_negative = false;
 

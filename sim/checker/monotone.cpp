@@ -62,8 +62,7 @@
 namespace tally::sim::checker {
 
 // Fills pool_ with the increments whose outcome is unknown, sorted by invocation time. Leaves out
-// those that would always take the counter past the limit set by their client. An example is "add
-// 1, but do not exceed 10" on a counter that starts at 20 and only grows.
+// those that cannot have succeeded.
 void MonotoneSolver::load_pool() {
   pool_.reserve(ops_.ambiguous.size());
   for (const Ambiguous& op : ops_.ambiguous) {
@@ -108,12 +107,11 @@ bool MonotoneSolver::sweep() {
       if (pool_.empty()) return explain_unproduced(p, at);
       gaps_.push_back({.item = p, .from = at, .to = pre(p)});
     }
-    // The counter only grows, and the loop visits the operations from low values to high values. So
-    // `op` must have taken effect after the operations already visited. That is impossible if `op`
-    // returned before one of them began.
+    // The counter only grows, so `op` must have taken effect after the operations already visited,
+    // which come earlier by value. That is impossible if `op` returned before one of them began.
     //
-    // Two reads of the same value may have taken effect in either order. They never trigger this
-    // check, because the loop visits the one that began earlier first.
+    // Reads of the same value may take effect in any order. They never trigger this check among
+    // themselves, because they are sorted by invocation time.
     if (op.ret < invoke_max) return explain_order(latest_item, p);
     if (op.invoke > invoke_max) {
       invoke_max = op.invoke;
@@ -137,9 +135,8 @@ bool MonotoneSolver::sweep() {
 // `*next_late`, and lowers `*next_late` for each element that it has handled.
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
   const bool at_end = gap.item == item_count_;
-  // Skip the refusals which show that the counter had reached the end of the gap, or a higher
-  // value. They add nothing new. The caller already requires the counter to reach the end of the
-  // gap by `limit`, and none of these refusals returned before that time.
+  // Skip the refusals which show that the counter had reached at least the end of the gap. The
+  // caller already requires that by `limit`, and none of them returned earlier.
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;
   }
@@ -169,10 +166,9 @@ void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) 
 Answer MonotoneSolver::plan_stages() {
   size_t next_late = late_.size();
   const uint64_t top = height_after(item_count_);
-  // Check whether the counter rose further after the last successful operation. For example, the
-  // last successful operation returned 5, but "add 1, but do not exceed 8" was refused. So the
-  // counter must have reached 8. Only increments with an unknown outcome can have raised it from 5
-  // to 8.
+  // A refusal can show that unanswered increments raised the counter after the last successful
+  // operation. For example, that operation returned 5, but "add 1, but do not exceed 8" was
+  // refused.
   if (!late_.empty() && refusals_[late_.back()].high >= top) {
     const uint64_t goal = refusals_[late_.back()].high + 1;
     uint64_t ceiling = goal;
@@ -204,25 +200,20 @@ Answer MonotoneSolver::plan_stages() {
   return check_bounds();
 }
 
-// Checks whether this algorithm can handle the bounds of the unanswered increments. A bound is a
-// limit for the counter's new value, as in "add 1, but not above 10". The algorithm treats these
-// increments as if they all had the same bounds, so it needs both of the following:
-// - The counter is always high enough for every lower bound.
-// - The upper bounds are all equal, or are too high to matter.
-//
-// Returns kOk if so. Otherwise returns kNotApplicable, and the slower search in search.h takes
-// over.
+// Returns kOk if this algorithm can handle the bounds of the unanswered increments, such as "not
+// above 10". Otherwise returns kNotApplicable, and the slower search in search.h takes over.
 Answer MonotoneSolver::check_bounds() const {
   if (stages_.empty() || pool_.empty()) return Answer::kOk;
+  // The algorithm ignores lower bounds, so the counter must always be high enough for them.
   if (!pool_lower_harmless_) return Answer::kNotApplicable;
+  // The algorithm treats all increments as if they had the same upper bound. So the upper bounds
+  // must be too high to matter, or all be equal.
   if (gaps_.empty() || gaps_.back().to <= pool_upper_min_) return Answer::kOk;
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 
-// Decides which of the increments with an unknown outcome took effect, and stores them in filling_.
-// They must add up to each jump in the counter's value that stages_ lists. A jump from 5 to 8, for
-// example, could come from +1 and +2. If no choice works, or if the function reaches its limit on
-// work or memory, it writes an error message to why_.
+// Finds unanswered increments that add up to each jump in stages_, and stores them in filling_. If
+// no choice works, or if the budget runs out, writes the reason to why_.
 Answer MonotoneSolver::fill() {
   if (stages_.empty()) return Answer::kOk;
   // Look for a simple violation first. Suppose that the counter jumped from 5 to 12, but that every
@@ -241,11 +232,8 @@ Answer MonotoneSolver::fill() {
   return answer;
 }
 
-// Explains jumps in the counter's value by finding unanswered increments that add up to them. For
-// example, a jump from 5 to 8 could come from +1 and +2. `stages` lists the jumps.
-//
-// Returns kNotApplicable if neither of the two algorithms below can handle the input. The slower
-// search in search.h must then take over.
+// Finds unanswered increments that add up to each jump in `stages`. Returns kNotApplicable if
+// neither algorithm below can handle the input; the slower search in search.h must then take over.
 Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& budget,
                                    Filling& filling, FillFailure& failure) const {
   // The fast algorithm needs deltas that divide one another, such as 1, 10 and 100.
@@ -258,23 +246,22 @@ Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& bud
   return fill_any(stages, pool_, budget, filling, failure);
 }
 
-// Appends the counter's operations to `order`, in a sequence that explains all the answers to the
-// clients. The sequence is built in three steps:
-// 1. Sort the successful operations by the value that the counter had before them.
-// 2. Wherever the value jumps, insert the unanswered increments that make up the difference.
-// 3. Insert each refused increment at a point where it would have taken the counter out of bounds.
+// Appends the counter's operations to `order`, in a sequence that explains all answers.
 void MonotoneSolver::write(Linearization& order) const {
   Linearization base;
   Linearization& out = refusals_.empty() ? order : base;
   out.reserve(out.size() + item_count_ + filling_.ops.size());
   size_t stage = 0;
   size_t filler = 0;
+  // Go through the successful operations in the order of their values.
   for (uint32_t p = 0; p <= item_count_; ++p) {
+    // If the value jumps here, first insert the unanswered increments that make up the difference.
     for (; stage < stages_.size() && stages_[stage].item == p; ++stage) {
       for (; filler < filling_.ends[stage]; ++filler) out.push_back(filling_.ops[filler]);
     }
     if (p < item_count_) out.push_back(item(p).index);
   }
+  // Insert each refused increment at a point where it would have taken the counter out of bounds.
   if (!refusals_.empty()) write_with_refusals(base, order);
 }
 

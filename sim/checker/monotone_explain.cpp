@@ -1,9 +1,6 @@
 // Explains in words what is wrong with the history of a counter that only grows or only falls.
-// There are two kinds of explanation:
-// - Two operations contradict each other.
-// - The value has jumped, say from 5 to 8, without a successful increment. Only increments whose
-//   clients got no answer could have added the missing 3, but no combination of them adds up to 3.
-//   The explanation lists these increments.
+// Either two operations contradict each other, or nothing accounts for a jump in the counter's
+// value.
 #include <fmt/format.h>
 
 #include "sim/checker/monotone_solver.h"
@@ -78,9 +75,8 @@ bool MonotoneSolver::explain_never_reached(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(item(p).index);
-  // Decide whether these two operations alone prove the violation. The server may refuse an
-  // increment if the counter is too high or too low. The message below rules out "too high". If the
-  // counter was high enough from the start, "too low" is ruled out as well.
+  // The message below shows only that the counter was not too high for the increment. So these two
+  // operations alone prove the violation only if the counter was never too low either.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
@@ -89,15 +85,13 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   return false;
 }
 
-// Explains a violation in which an increment was wrongly refused because the counter was supposedly
-// too low. For example, "add 1 if the result is at least 5" was refused, although a read had
-// already returned 100.
-//
-// `below` is the position of the first successful operation that left the counter high enough for
-// this increment, or item_count_ if there is none.
+// Explains that an increment was wrongly refused, because the counter was already high enough. For
+// example, "add 1 if the result is at least 5" was refused after a read had returned 100.
 void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
   why_.blame(refusal.index);
   std::string proof;
+  // Look for an operation that proves this. `below` is the position of the first successful
+  // operation that left the counter high enough, or item_count_ if there is none.
   for (uint32_t p = below; p < item_count_ && proof.empty(); ++p) {
     if (item(p).ret >= refusal.invoke) continue;
     why_.blame(item(p).index);
@@ -120,9 +114,8 @@ void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below)
       proof.empty() ? "it must have been" : proof);
 }
 
-// An error message about an unexplained jump in the counter's value must say how we know that the
-// counter got so high. This function returns that evidence for the jump `stage`. For a jump from 5
-// to 8, the text might be "<a read> starts from 8".
+// Returns the part of an error message that says how we know that the counter made the jump
+// `stage`. For a jump from 5 to 8, this might be "<a read> starts from 8".
 std::string MonotoneSolver::explain_goal(const Stage& stage) {
   if (stage.is_exact() && stage.item < item_count_) {
     why_.blame(item(stage.item).index);
@@ -137,20 +130,16 @@ std::string MonotoneSolver::explain_goal(const Stage& stage) {
   return fmt::format("the value {} must be reached", value_at(stage.low));
 }
 
-// Names the operation that shows the counter's value before an unexplained jump (`stage`), for use
-// in an error message. For example, if one read returned 5 and the next returned 8, the text
-// describes the first read. If no successful operation precedes the jump, the text is "its starting
-// value".
+// Returns the part of an error message that says where the counter's value before the jump `stage`
+// comes from. This is normally the last successful operation before the jump.
 std::string MonotoneSolver::explain_from(const Stage& stage) {
   if (stage.item == 0) return "its starting value";
   why_.blame(item(stage.item - 1).index);
   return words(item(stage.item - 1).index);
 }
 
-// Returns the part of an error message that gives the deadline for `stage`, a jump in the counter's
-// value. For example, if a read saw the new value, the jump happened before the read returned. The
-// text is then " before <the read> returned", with a leading space. Returns an empty string if the
-// jump has no deadline.
+// Returns the part of an error message that gives the deadline for the jump `stage`, such as
+// " before <a read> returned" (with a leading space). The text is empty if there is no deadline.
 std::string MonotoneSolver::explain_limit(const Stage& stage) {
   if (stage.limit == kTimeMax) return {};
   for (uint32_t p = stage.item; p < item_count_; ++p) {
@@ -189,6 +178,8 @@ uint32_t MonotoneSolver::first_stage_to_fail(uint32_t last) const {
   return 0;
 }
 
+// Explains a jump that no combination of unanswered increments adds up to, such as from 5 to 8 when
+// each of them adds 2. The text lists these increments.
 void MonotoneSolver::explain_fill(const FillFailure& failure) {
   const Stage& stage = stages_[failure.stage];
   const uint32_t first = first_stage_to_fail(failure.stage);
@@ -229,9 +220,8 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
       value_at(stages_[first].from), unanswered);
 }
 
-// Writes the error text for a counter that has reached a value that no increment was allowed to
-// produce. For example, the counter rose to 12, and only increments with an unknown outcome could
-// have caused this. But each of them has the condition "do not exceed 10".
+// Explains a jump to a value that no unanswered increment was allowed to produce. For example, the
+// counter rose to 12, but each of these increments says "do not exceed 10".
 void MonotoneSolver::explain_bounds(const Stage& stage) {
   const std::string goal = explain_goal(stage);
   const std::string from = explain_from(stage);

@@ -1,9 +1,5 @@
-// The class that implements solve_monotone(). That function checks whether the clients got correct
-// answers from a counter whose value moves in only one direction. The comment at the top of
-// monotone.cpp explains the algorithm.
-//
-// The member functions are spread over three files: refusals.cpp handles refused increments,
-// monotone_explain.cpp describes violations in words, and monotone.cpp contains everything else.
+// The class behind solve_monotone(), which checks the history of a counter that only grows or only
+// falls. The comment at the top of monotone.cpp explains the algorithm.
 #pragma once
 
 #include <cstdint>
@@ -19,19 +15,15 @@ namespace tally::sim::checker {
 
 inline constexpr uint64_t kHeightMax = ~uint64_t{0};
 
-// An increment that the server refused, because the new value would have been out of bounds. It
-// would have succeeded at any counter value from `low` to `high`, so the counter must have been
-// outside this range. For example, "add 1, but do not exceed 10" succeeds at values up to 9.
-//
-// `low` and `high` are not plain counter values: MonotoneSolver::height() has mapped them to
-// unsigned numbers in such a way that a falling counter appears to grow.
+// An increment that the server refused, because the new value would have been out of bounds.
 struct Refusal {
-  // The checker's assumption about why the server refused the increment. For example, "add 1 if the
-  // result is from 5 to 10" can fail because the growing counter is too low or too high.
-  // - kEarly: the counter was still too low.
+  // The checker's assumption about why the server refused the increment:
+  // - kEarly: the growing counter was still too low.
   // - kLate: the counter was already too high.
   // - kFree: no assumption is needed, because the increment could never have succeeded.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
+  // The increment would have succeeded at any counter value from `low` to `high`, so the counter
+  // must have been outside this range. Both are converted by MonotoneSolver::height().
   uint64_t low;
   uint64_t high;
   int64_t invoke;
@@ -74,10 +66,8 @@ class MonotoneSolver {
   }
 
  private:
-  // Converts a value of the counter into an unsigned number, called its height. If the counter only
-  // ever grows, greater values get greater heights. If it only ever falls, smaller values get
-  // greater heights. Either way, the height never decreases over time, so one algorithm can handle
-  // both kinds of counter.
+  // Converts a counter value into an unsigned number, called its height. For a falling counter, the
+  // order is reversed, so that one algorithm can treat every counter as growing.
   uint64_t height(int64_t value) const {
     const uint64_t up = static_cast<uint64_t>(value) ^ (uint64_t{1} << 63);
     return upside_down_ ? ~up : up;
@@ -96,6 +86,8 @@ class MonotoneSolver {
   std::string words(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return upside_down_ ? "falls" : "grows"; }
 
+  // These functions are defined in three files: refusals.cpp handles refused increments,
+  // monotone_explain.cpp describes violations in words, and monotone.cpp contains the rest.
   void load_pool();
   bool sweep();
   bool explain_overlap(uint32_t p);
@@ -138,17 +130,14 @@ class MonotoneSolver {
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // The lowest and the highest upper bound among the increments in pool_. For example, "add 1, but
-  // do not exceed 10" has the upper bound 10. Both are converted by height(), like initial_.
-  //
-  // The solver ignores the bounds when it picks increments to explain a jump in the counter's
-  // value. It uses these two numbers to check beforehand that no bound could be exceeded. If they
-  // differ, it may have to leave the history to the slower search in search.h.
+  // The lowest and the highest upper bound in pool_, converted by height(). The solver ignores
+  // bounds when it picks increments, so it first checks with these numbers that no bound could be
+  // exceeded.
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
-  // An increment can have a lower bound, as in "add 1, but only if the result is at least 5". This
-  // flag is true if even the counter's initial value is high enough for every increment in pool_.
-  // The counter only grows, so the solver can then ignore the lower bounds.
+  // True if even the counter's initial value is high enough for every increment in pool_. The
+  // counter only grows, so the solver can then ignore lower bounds, such as "the result must be at
+  // least 5".
   bool pool_lower_harmless_ = true;
   std::vector<Gap> gaps_;
   std::vector<Refusal> refusals_;
@@ -156,13 +145,8 @@ class MonotoneSolver {
   // too high. They are sorted by Refusal::high, the highest counter value at which the increment
   // would have succeeded.
   std::vector<uint32_t> late_;
-  // deadlines_[p] is the time by which the first p successful operations must have taken effect.
-  // For example, if the fourth operation returned at time 100, the three before it had taken effect
-  // by then, so deadlines_[3] is at most 100.
-  //
-  // A refused increment can also set a deadline. If "add 1, but not above 5" was refused at time
-  // 100, the operations that raised the counter to 5 had taken effect by then. The vector is needed
-  // only if an increment was refused, and otherwise stays empty.
+  // deadlines_[p] is the time by which the first p successful operations, sorted by value, must
+  // have taken effect. The vector stays empty unless an increment was refused.
   std::vector<int64_t> deadlines_;
   std::vector<Stage> stages_;
   Filling filling_;

@@ -1,7 +1,6 @@
 // Works out where each refused increment belongs in the order of the operations, for a counter that
-// only grows or only falls. A refusal says something about the counter's value. For example, if
-// "add 1, but do not exceed 10" is refused, the value was already at least 10. So the refusal must
-// come after the operations that raised the counter to 10.
+// only grows or only falls. For example, a refusal of "add 1, but do not exceed 10" must come after
+// the operations that raised the counter to 10.
 //
 // The comment at the top of monotone.cpp explains the method.
 #include <fmt/format.h>
@@ -12,10 +11,9 @@
 
 namespace tally::sim::checker {
 
-// Returns the position of the first successful operation that left the counter at the value `h` or
-// above. Positions count the successful operations in the order in which they took effect. Returns
-// item_count_ if there is no such operation.
-// REQUIRES: `h` is in the solver's unsigned form of counter values (see height()).
+// Returns the position of the first successful operation that left the counter at `h` or above, or
+// item_count_ if there is none.
+// REQUIRES: `h` has been converted by height().
 uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   uint32_t low = 0;
   uint32_t high = item_count_;
@@ -84,10 +82,9 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_.size();
-  // Looks for refused increments that prove that the counter had passed `h`, a value converted by
-  // height(). For example, a refusal of "add 1, but do not exceed 10" proves that the counter had
-  // passed 9. If one of these increments returned before `deadline`, lowers `deadline` to its
-  // return time.
+  // Lowers `deadline` to the earliest return of any refusal that proves that the counter had passed
+  // the height `h`. For example, a refusal of "add 1, but do not exceed 10" proves that it had
+  // passed 9.
   auto take_thresholds_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_[--next]];
@@ -100,30 +97,23 @@ bool MonotoneSolver::compute_deadlines() {
   take_thresholds_above(height_after(item_count_));
   deadlines_[item_count_] = deadline;
   for (uint32_t p = item_count_; p-- > 0;) {
-    // Work out by when operation `p` must have taken effect. Suppose that `p` read the value 5, and
-    // that "add 1, but do not exceed 10" was refused at time 100. The refusal shows that the
-    // counter was already at 10 or more. The counter only grows, so `p` came before time 100.
+    // The counter only grows. So operation `p` took effect before every refusal that proves a
+    // higher value than the one that `p` started from.
     take_thresholds_above(pre(p));
     if (item(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
+    // The operations that come before `p` by value must also have taken effect when `p` returned.
     deadline = std::min(deadline, item(p).ret);
-    // Now work out the deadline for the operations before `p`. Suppose that they left the counter
-    // at 5, and that "add 1, but do not exceed 7" was refused at time 100. The counter had reached
-    // 7 by then, so they all took effect by time 100.
-    //
-    // The call above can miss this refusal. If the counter jumped from 5 to 9 just before `p`, that
-    // call covered only the refusals that prove a value above 9.
+    // If the counter jumped from 5 to 9 just before `p`, the call above skipped a refusal that
+    // proves only the value 7. But that refusal still sets a deadline for the operations before the
+    // jump.
     take_thresholds_above(height_after(p));
     deadlines_[p] = deadline;
   }
   return true;
 }
 
-// Decides why each refused increment was refused. For example, "add 1 if the result is from 5 to
-// 10" fails if the counter is still too low (kEarly) or already too high (kLate).
-//
-// Returns kViolation if the other operations show that the counter was neither too low nor too
-// high. Returns kNotApplicable if the case is too hard for this fast algorithm. The slower search
-// in search.h must then decide.
+// Decides whether each increment was refused because the growing counter was still too low or
+// already too high, and stores the decision in Refusal::choice.
 Answer MonotoneSolver::settle_refusals() {
   if (refusals_.empty()) return Answer::kOk;
   for (;;) {
@@ -133,7 +123,11 @@ Answer MonotoneSolver::settle_refusals() {
       if (refusal.choice != Refusal::Choice::kEarly) continue;
       const uint32_t below = refusal.low == 0 ? 0 : first_at_or_above(refusal.low);
       if (refusal.invoke <= deadlines_[below]) continue;
+      // With unanswered increments, this case is too hard for the fast algorithm. The slower search
+      // in search.h must decide.
       if (!pool_.empty()) return Answer::kNotApplicable;
+      // The counter was no longer too low. If it cannot have been too high either, the refusal was
+      // wrong.
       if (refusal.high == kHeightMax) {
         explain_never_early(refusal, below);
         return Answer::kViolation;
@@ -168,9 +162,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // The increment was refused because the counter was too high, so some operation must have
-    // raised the counter that high. If there is none, the solver has a bug. Skipping the refusal
-    // here is still safe, because verify_linearization() later rejects a wrong order.
+    // Only a bug in the solver can make this true: some operation must have raised the counter high
+    // enough for this refusal. Skipping is safe, because verify_linearization() rejects a wrong
+    // order.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);
@@ -180,12 +174,13 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
     if (p > 0 && item(p - 1).index == base[i]) points[i] = std::min(points[i], item(--p).ret);
     if (i + 1 < base.size()) points[i] = std::min(points[i], points[i + 1]);
   }
-  // A Place says where to insert one refused increment among the other operations, which are
-  // already sorted by time. The increment is inserted at `time`. If other operations have the same
-  // time, it goes after them if `behind` is true, and otherwise before them.
+  // Says where to insert one refused increment among the other operations, which are sorted by
+  // time.
   struct Place {
     int64_t time;
     uint32_t index;
+    // True if the increment goes after the operations that have the same time, and false if it goes
+    // before them.
     bool behind;
   };
   std::vector<Place> places;

@@ -44,14 +44,11 @@
 namespace tally::sim::checker {
 namespace {
 
-// The search builds possible orders of the operations step by step, and keeps only the best few
-// after each step. This is how many it keeps if every increment in the history got an answer. Such
-// a history has few possible orders, so two are usually enough. If the search gets stuck, it tries
-// again with more.
+// The number of states that the beam search at first keeps after each step, if every increment got
+// an answer. Such a history has few possible orders, so two are usually enough.
 constexpr size_t kWidthMinCertain = 2;
-// The maximum number of states that the beam search keeps after each step. The beam search is the
-// quick way to look for a valid order of the operations: it follows only the most promising states.
-// If it gets stuck even with this many states, an exhaustive search takes over.
+// The maximum number of states that the beam search keeps after each step. If it gets stuck even
+// with this many, the exhaustive search takes over.
 constexpr size_t kWidthMax = size_t{1} << 14;
 constexpr size_t kSnapshotCountMax = 256;
 // Each time that the exhaustive search has processed this many states, it calls tidy_up() to report
@@ -61,9 +58,8 @@ constexpr size_t kStatesPerTidying = 1024;
 // How a search for a linearization ended:
 // - kFound: it found one.
 // - kProvenEmpty: it proved that there is none.
-// - kLost: the quick beam search, which follows only the most promising states, gave up. The
-//   exhaustive search must now decide.
-// - kBudget: the search reached its limit on states or memory.
+// - kLost: the beam search gave up, so the exhaustive search must decide.
+// - kBudget: it reached its limit on states or memory.
 enum class PassEnd : uint8_t { kFound, kProvenEmpty, kLost, kBudget };
 
 // Searches for a linearization of one counter's history. Each instance can be used for only one
@@ -115,20 +111,20 @@ class Search {
   }
 
  private:
-  // A saved copy of the progress of the search for a valid order of the operations. If the search
-  // gets stuck, it can go back to such a copy. `layer` holds the states reached after `depth`
-  // steps. `complete` is true if `layer` holds every state that is possible at that depth, and
-  // false if some may have been skipped to save time.
+  // A saved position of the search. If the search gets stuck, it can go back to this position.
   struct Snapshot {
     Layer layer;
+    // The number of steps that led to the states in `layer`.
     size_t depth;
+    // True if `layer` holds every state that is possible at this depth. False if some may have been
+    // skipped to save time.
     bool complete;
   };
 
-  // Frees memory by forgetting which operations led to each state of the search. The search can
-  // still continue from the states in `layer`, but not from any others.
-  // REQUIRES: the operations that led to those states have already been copied to the search's
-  // result, by write_trail().
+  // Frees memory by forgetting which operations led to each state. Afterwards, the search can
+  // continue only from the states in `layer`.
+  // REQUIRES: write_trail() has already copied the operations that led to these states to the
+  // result.
   void forget_trails(Layer& layer) {
     space_.reset_trails();
     for (State& state : layer.states) state.trail = 0;
@@ -136,20 +132,17 @@ class Search {
 
   bool spend(uint64_t state_count = 1) { return budget_.spend(state_count); }
 
-  // Returns the cost of one slow task, so that the caller can charge it to the search's work limit.
-  // The task is to find unanswered increments that add up to a jump in the counter's value, such as
-  // +2 and +3 for a jump of 5. The cost is an estimate, measured in search steps. It can be high,
-  // because every operation that could come next is tried with every kind of unanswered increment.
+  // Estimates how many search steps it costs to find unanswered increments that add up to a jump in
+  // the counter's value, such as +2 and +3 for a jump of 5.
   uint64_t several_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
+    // Every operation that could come next is tried with every kind of unanswered increment.
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
-  // Makes the operations that the search has put in order so far a permanent part of the result.
-  // Appends them to `order`. The search will never undo them, so this function also deletes the
-  // earlier states that were saved for backtracking.
-  // REQUIRES: the search has exactly one current state (in layer_), and every valid order of the
-  // operations passes through that state.
+  // Appends to `order` the operations that the search has put in order so far. The search will
+  // never undo them.
+  // REQUIRES: layer_ holds exactly one state, and every valid order passes through that state.
   void make_final(size_t depth, Linearization& order) {
     space_.copy(layer_, final_);
     if (space_.is_full()) return;
@@ -157,25 +150,23 @@ class Search {
     forget_trails(final_);
     forget_trails(layer_);
     final_depth_ = depth;
+    // The search never backtracks beyond this point, so it no longer needs the earlier positions.
     while (!snapshots_.empty()) drop_last_snapshot();
   }
 
-  // Reports progress, and frees memory if necessary. The search keeps a list of the operations that
-  // led to each of its states. When these lists take much memory, this function deletes the lists
-  // of the states that the search no longer uses.
+  // Reports progress, and frees memory if necessary.
   void tidy_up() {
     budget_.settled(layer_.states[0].next - layer_.states[0].pending_count);
+    // For each state, the search stores a trail: the operations that led there. Once the trails
+    // take much memory, delete those of the states that are no longer in use.
     if (!space_.trails_are_many()) return;
     std::vector<Layer*> layers = {&layer_, &next_layer_};
     for (Snapshot& snapshot : snapshots_) layers.push_back(&snapshot.layer);
     space_.keep_trails(layers);
   }
 
-  // Returns true if the search has found a valid order that contains all answered operations. In
-  // that case, also appends this order to `order`.
-  //
-  // Before the exhaustive search gives up, it calls this function to check whether its very last
-  // step has found a solution.
+  // If the search has found a valid order of all answered operations, appends it to `order` and
+  // returns true.
   bool is_found(Linearization& order) const {
     for (const State& state : layer_.states) {
       if (!space_.is_done(state)) continue;
@@ -185,16 +176,12 @@ class Search {
     return false;
   }
 
-  // Runs the beam search, which builds possible orders of the operations step by step. After each
-  // step, only the most promising orders are kept. Whenever the search gets stuck, it goes back and
-  // tries again, keeping more orders than before. The search ends when it finds a valid order,
-  // proves that there is none, or gives up.
+  // Runs the beam search, which builds possible orders of the operations step by step, and keeps
+  // only the most promising ones after each step.
   PassEnd run_beams(Linearization& order) {
     space_.copy(final_, layer_);
     size_t depth = 0;
-    // The furthest step at which the search has got stuck so far. Normally, the search follows only
-    // a few possible orders at once. After getting stuck, it goes back and follows more of them.
-    // That is slow, so it does this only until it has passed trouble_depth.
+    // The furthest step at which the search has got stuck so far.
     size_t trouble_depth = 0;
     size_t attempt_count = 0;
     bool complete = !space_.has_ambiguous();
@@ -218,12 +205,15 @@ class Search {
         complete = complete && layer_.states.size() <= width;
         space_.cut(layer_, width);
         ++depth;
+        // Keeping many states is slow, so go back to a few once the search is past the point where
+        // it got stuck.
         if (depth > trouble_depth) attempt_count = 0;
         tidy_up();
         continue;
       }
       if (complete) return PassEnd::kProvenEmpty;
       if (width == kWidthMax) return PassEnd::kLost;
+      // The search is stuck. Go back and try again, keeping more states than before.
       trouble_depth = std::max(trouble_depth, depth);
       go_back(back_min_ << attempt_count, &depth, &complete);
       ++attempt_count;
@@ -239,9 +229,8 @@ class Search {
     snapshots_.push_back({{}, depth, complete});
     space_.copy(layer_, snapshots_.back().layer);
     if (!space_.is_full()) return;
-    // There was not enough memory to save the search's current position. Drop the incomplete copy,
-    // free some older saved positions, and continue. This is safe, because the positions are only
-    // used for backtracking. If one is missing, the search goes back to an earlier one.
+    // Memory ran out, so drop the incomplete snapshot and some older ones. This is safe: if a
+    // snapshot is missing, the search simply backtracks to an earlier one.
     drop_last_snapshot();
     space_.set_full(false);
     thin_out_snapshots();
@@ -264,28 +253,21 @@ class Search {
     snapshots_.pop_back();
   }
 
-  // Takes the search back by at least `distance` steps after it has got stuck. The search saves its
-  // position now and then, and this function restores the newest saved position that is far enough
-  // back. If there is none, it goes back to the last state that is known to be correct (final_).
-  //
-  // Sets `*depth` to the number of steps that led to the restored position. Sets `*complete` to
-  // whether the search had tried every possibility up to there.
+  // Takes the search back to the newest snapshot that is at least `distance` steps old. Sets
+  // `*depth` and `*complete` to the values that they had there.
   void go_back(size_t distance, size_t* depth, bool* complete) {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
     }
+    // If no snapshot is old enough, go back to the last state that is known to be correct.
     const bool to_final = snapshots_.empty();
     space_.copy(to_final ? final_ : snapshots_.back().layer, layer_);
     *depth = to_final ? final_depth_ : snapshots_.back().depth;
     *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
   }
 
-  // The search builds several possible orders of the operations side by side. This function makes
-  // them one step longer: it reads them from layer_, and writes the longer ones to next_layer_.
-  // Returns false if the checker has reached its limit of work or memory.
-  //
-  // `width` is the number of results that the caller will keep. If `several` is true, the function
-  // always tries sums of unanswered increments too, which is slow.
+  // Extends the states in layer_ by one step, and writes the results to next_layer_. Returns false
+  // if the checker has reached its limit on work or memory.
   bool expand_beam(size_t width, bool several) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -294,12 +276,15 @@ class Search {
     }
     if (!space_.has_ambiguous()) return true;
     const size_t state_count = layer_.states.size();
+    // The caller will keep only the `width` states that have used the fewest unanswered increments.
+    // So avoid creating states that use more than those.
     const uint32_t spent_cap = spent_cap_of(next_layer_, width);
     for (size_t s = 0; s < layer_.states.size(); ++s) {
       // This loop can append new states to layer_. The previous loop has tried the successful
       // increments only on the original states, so try them on each new state here.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
       if (layer_.states[s].spent_count >= spent_cap) continue;
+      // If `several` is true, also try sums of unanswered increments, which is slow.
       if (several && !spend(several_cost(layer_.states[s]))) return false;
       space_.expand_directed(layer_, s, several, next_layer_);
     }
@@ -313,12 +298,8 @@ class Search {
     return true;
   }
 
-  // The search keeps only the `width` cheapest states in `layer`. A state's cost is the number of
-  // unanswered increments that it assumes to have taken effect.
-  //
-  // This function returns the highest cost among the states that would be kept, so that the caller
-  // can avoid creating more expensive ones. For example, if `width` is 3 and the costs are 0, 1, 2
-  // and 5, the result is 2. If there are fewer than `width` states, the result is UINT32_MAX.
+  // Returns the highest State::spent_count among the `width` states in `layer` that have used the
+  // fewest unanswered increments. Returns UINT32_MAX if there are fewer than `width` states.
   uint32_t spent_cap_of(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
     spent_counts_.clear();
@@ -328,14 +309,14 @@ class Search {
     return *last;
   }
 
-  // Runs the exhaustive search, which tries every possible next operation at every step. The faster
-  // beam search has run before, and may already have settled the order of the first operations. So
-  // this search starts from the last settled state (final_), not from the start of the history.
+  // Runs the exhaustive search, which tries every possible next operation at every step.
   PassEnd run_exact(Linearization& order) {
     while (!snapshots_.empty()) drop_last_snapshot();
     space_.free(layer_);
     space_.free(next_layer_);
     space_.set_full(false);
+    // The beam search may already have settled the order of the first operations, so continue from
+    // there.
     space_.copy(final_, layer_);
     forget_trails(layer_);
     size_t depth = final_depth_;
@@ -343,6 +324,7 @@ class Search {
       next_layer_.clear();
       for (size_t s = 0; s < layer_.states.size(); ++s) {
         if (!spend(1 + space_.take_extra_work()) || space_.is_full()) {
+          // Before giving up, check whether the very last step has found a solution.
           return is_found(order) ? PassEnd::kFound : PassEnd::kBudget;
         }
         if (s % kStatesPerTidying == 0) tidy_up();
@@ -362,12 +344,12 @@ class Search {
     return PassEnd::kProvenEmpty;
   }
 
-  // Returns the current search state that has come furthest through the history. This is the state
-  // with the highest `limit`: a state has applied all answered operations that returned before its
-  // `limit`. If the search fails, the message to the user describes this state.
+  // Returns the current state that has come furthest through the history. If the search fails, the
+  // message to the user describes this state.
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {
+      // A state has applied all answered operations that returned before its `limit`.
       if (state.limit > best->limit) best = &state;
     }
     return *best;
@@ -392,9 +374,10 @@ class Search {
   }
 
   // Returns a few operations that contradict each other, to show the user why the history is wrong.
-  // Returns an empty list if none are found. The operations listed in `beginning` are ignored,
-  // because the search has already found a valid order for them.
+  // Returns an empty list if none are found.
   std::vector<uint32_t> find_contradiction_behind(const Linearization& beginning) const {
+    // Ignore the operations in `beginning`, because the search has already found a valid order for
+    // them.
     const CounterOps rest = ops_from_final(beginning);
     const State& state = furthest();
     int64_t open_until = state.limit;
@@ -431,9 +414,8 @@ class Search {
                               found.size() == 1 ? "has no place" : "cannot all be true");
   }
 
-  // Explains a violation by saying where the search for a valid order of the operations got stuck.
-  // The text gives the time, the counter's value, and the operations that could not come next. This
-  // is the fallback for when the checker cannot name a few operations that contradict each other.
+  // Explains a violation by saying where the search got stuck. This is the fallback for when the
+  // checker cannot name a few operations that contradict each other.
   void explain_where_stuck(bool in_the_middle) {
     const State& state = furthest();
     const std::vector<SearchOp>& ops = space_.ops();
@@ -492,9 +474,8 @@ class Search {
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
-  // The point up to which the order of the operations is final. The search has ruled out all
-  // alternatives up to here, so it never backtracks beyond this point. The operations before this
-  // point have already been written to the result. This Layer always holds a single state.
+  // The single state up to which the order of the operations is final, and already written to the
+  // result. The search has ruled out all alternatives, so it never backtracks beyond this state.
   Layer final_;
   size_t final_depth_ = 0;
   Layer layer_;

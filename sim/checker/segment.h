@@ -24,9 +24,8 @@ struct Segment {
   bool other_counters = false;  // true if the history has other counters, which are not drawn
 };
 
-// Chooses which part of `history` to draw: at most a few hundred operations, all on the same
-// counter. If `result` reports a violation, the operations around the violation are chosen.
-// REQUIRES: `history` outlives the return value, whose field `counter` points into `history`.
+// Chooses which part of `history` to draw: at most a few hundred operations, all on one counter.
+// REQUIRES: `history` outlives the result, because Segment::counter points into it.
 Segment choose_segment(const History& history, const CheckResult& result);
 
 }  // namespace tally::sim

@@ -23,15 +23,13 @@ bool key_before(const SortKey& a, const SortKey& b) {
   return a.slot < b.slot;
 }
 
-// Performs one pass of a radix sort: copies the keys from `from` to `to`, sorted by one digit. Keys
-// with equal digits keep their order.
-//
-// The number to sort by is the field SortKey::pre minus `low`, the smallest value of this field.
-// The digit is kDigitBits bits of that number, beginning at bit `shift`.
+// Performs one pass of a radix sort: copies the keys from `from` to `to`, sorted by the digit that
+// begins at bit `shift`. Keys with equal digits keep their order.
 void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint64_t low,
                 uint32_t shift) {
   std::array<uint32_t, kDigitCount> cursors{};
   auto digit = [&](const SortKey& key) {
+    // Subtracting the smallest value, `low`, gives numbers with fewer digits, and so saves passes.
     return static_cast<size_t>((key.pre - low) >> shift) & (kDigitCount - 1);
   };
   for (const SortKey& key : from) ++cursors[digit(key)];
@@ -44,17 +42,11 @@ void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint
   for (const SortKey& key : from) to[cursors[digit(key)]++] = key;
 }
 
-// Sorts `keys` in linear time. Each key stands for one operation, and its field `pre` is the
-// counter's value before that operation. The keys are sorted by `pre`. For equal values, reads come
-// before increments.
+// Sorts `keys` by SortKey::pre in linear time. For equal values, reads come before increments.
 // REQUIRES: all values of `pre` lie between `low` and `high`.
 void radix_sort(std::vector<SortKey>& keys, uint64_t low, uint64_t high) {
-  // A radix sort handles the least important criterion first:
-  // 1. Move the reads before the increments.
-  // 2. Sort by the counter's value, one digit per pass, beginning with the lowest digit.
-  //
-  // Each pass keeps elements with equal digits in order, so it does not undo the earlier passes.
-  // Step 2 subtracts the lowest value (`low`) from all values, so that they have fewer digits.
+  // A radix sort handles the least important criterion first. So begin by moving the reads before
+  // the increments.
   std::vector<SortKey> other(keys.size());
   size_t get_count = 0;
   for (const SortKey& key : keys) get_count += key.is_increment == 0;
@@ -62,6 +54,8 @@ void radix_sort(std::vector<SortKey>& keys, uint64_t low, uint64_t high) {
   size_t increments = get_count;
   for (const SortKey& key : keys) other[key.is_increment == 0 ? gets++ : increments++] = key;
   keys.swap(other);
+  // Then sort by value, one digit per pass, beginning with the lowest. A pass keeps keys with equal
+  // digits in order, so it does not undo the earlier passes.
   for (uint32_t shift = 0; shift < 64 && ((high - low) >> shift) != 0; shift += kDigitBits) {
     radix_pass(keys, other, low, shift);
     keys.swap(other);
@@ -112,6 +106,8 @@ void sort_completed(const std::vector<Completed>& completed, bool upside_down,
   } else if (!sorted) {
     radix_sort(keys, low, high);
   }
+  // This step can take O(n log n) time. The rest of the function takes linear time for a long
+  // history.
   order_gets(completed, keys);
 }
 

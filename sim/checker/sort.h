@@ -1,6 +1,5 @@
-// Two functions that sort the operations on a counter. One sorts them by the value that the counter
-// had before each operation, and the other by the time at which each operation began. Both are
-// designed to be fast for long histories, where they usually take linear time.
+// Functions that sort the operations on a counter, by value or by invocation time. For long
+// histories, they usually take linear time.
 #pragma once
 
 #include <cstdint>
@@ -20,12 +19,10 @@ struct SortKey {
   uint32_t slot;          // the position of the operation in CounterOps::completed
 };
 
-// Sorts the successful operations by the counter value that each one started from, and writes the
-// result to `keys`. For example: a read of 5, an increment from 5 to 7, a read of 7. Set
-// `upside_down` for a falling counter, to put the highest value first.
+// Fills `keys` with the successful operations, sorted by the value that each one started from. For
+// equal values, the reads come first, in order of invocation.
 //
-// Reads of the same value are sorted by invocation time, which can take O(n log n) time. The rest
-// of the work takes linear time for a long history.
+// Set `upside_down` for a falling counter, to put the highest value first.
 void sort_completed(const std::vector<Completed>& completed, bool upside_down,
                     std::vector<SortKey>& keys);
 

@@ -20,12 +20,10 @@ constexpr uint32_t kTaken = ~uint32_t{0};
 // simply compares the new state with each of them. With more states, it uses a hash table.
 constexpr size_t kUnhashedMax = 16;
 
-// Returns a hash of a search state, for finding duplicates quickly. The hash covers the counter's
-// value, and which of the operations with a known outcome have taken effect.
-//
-// Increments with an unknown outcome are left out on purpose. States that differ only in those
-// increments then get the same hash, so that is_surpassed() can find and compare them.
+// Returns a hash of a search state, for finding duplicates quickly.
 uint64_t hash_frontier(const State& state, const uint32_t* pending, size_t pending_count) {
+  // Increments with an unknown outcome are left out on purpose. States that differ only in those
+  // increments then get the same hash, so that is_surpassed() can find and compare them.
   const uint64_t seed = static_cast<uint64_t>(state.value) * 0x9E3779B97F4A7C15U + state.next;
   return XXH3_64bits_withSeed(pending, pending_count * sizeof(uint32_t), seed);
 }
@@ -73,9 +71,8 @@ void StateSpace::load_ops(const CounterOps& ops) {
                     .kind = Kind::kRejected});
   }
   sort_by_invocation(ops_);
-  // The search ranks its states by State::lateness, a sum of many return times in nanoseconds. To
-  // prevent an overflow, each time is shifted right by lateness_shift_ bits before it is added.
-  // Choose the smallest shift that is sure to keep the sum below 2^63.
+  // State::lateness is a sum of many return times in nanoseconds, which could overflow. Find the
+  // smallest right shift of these times that is sure to keep the sum below 2^63.
   uint64_t span = 0;
   for (const SearchOp& op : ops_) span = std::max(span, since_first_invoke(op.ret));
   const uint64_t share = (uint64_t{1} << 63) / std::max<uint64_t>(ops_.size(), 1);
@@ -114,17 +111,16 @@ void StateSpace::make_start(Layer& layer) {
   scratch_used_.assign(classes_.size(), 0);
   trail_begin_ = 0;
   limit_holds_ = false;
+  // Apply the reads and rejected increments that can come first and fit the initial value. They
+  // change nothing, so it never helps to postpone them.
   settle();
   add_scratch(layer, 0);
 }
 
-// Lets as many reads as possible take effect in scratch_, the search state that is being built. A
-// read can take effect if it returned the counter's current value, and no other operation has to
-// come first. One read can unblock another, which is why the function loops. Increments that the
-// server rejected are treated like reads, because they do not change the counter either.
-//
-// Since the counter stays the same, the search need not try these operations in different orders.
+// Applies as many reads and rejected increments as possible to scratch_, the state that is being
+// built. They do not change the counter, so the search need not try them in different orders.
 void StateSpace::settle() {
+  // Applying one operation can unblock another, so repeat until nothing changes.
   do {
     enable();
   } while (take_observers());
@@ -145,23 +141,18 @@ void StateSpace::enable() {
   }
 }
 
-// Goes through the operations that may take effect next (scratch_pending_), and applies those that
-// agree with the counter's value without changing it. If the counter is 5, for example, these are:
-// - reads that returned 5, and
-// - increments that the server rejected, if adding them to 5 would be out of bounds.
+// Applies the reads and rejected increments in scratch_pending_ that agree with the counter's
+// current value. Returns true if there were any.
 //
-// Returns true if any operation was applied.
-//
-// The function also collects the successful increments that start from the counter's value, in
-// scratch_candidates_. This list is valid only if the function returns false.
+// If it returns false, scratch_candidates_ lists the successful increments that start from this
+// value.
 bool StateSpace::take_observers() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
   }
   size_t match_count = 0;
-  // For speed, first make a shortlist, in a loop without branches. If the counter is 5, the
-  // shortlist holds the reads that returned 5, the increments that started from 5, and all rejected
-  // increments. The second loop then examines only the shortlist.
+  // For speed, first make a shortlist in a loop without branches. It holds the operations that
+  // started from the counter's current value, and all rejected increments.
   for (uint32_t i = 0; i < scratch_pending_.size(); ++i) {
     const SearchOp& op = ops_[scratch_pending_[i]];
     scratch_candidates_[match_count] = i;
@@ -207,13 +198,8 @@ bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Helps to detect that a new search state (scratch_) is redundant, because an existing state got
-// equally far with a subset of its unanswered increments. For example, the existing state explains
-// a rise of 2 by {+2}, and the new state by {+2, +3, -3}. The existing state then still has every
-// choice that the new one has.
-//
-// Returns true if the new state has used every unanswered increment that the existing state has
-// used. `used` holds the existing state's counts, one for each kind of increment.
+// Returns true if the new state (scratch_) has used every unanswered increment that an existing
+// state has used. `used` holds the existing state's counts, one for each kind of increment.
 bool StateSpace::spent_no_more(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
     if (used[c] > scratch_used_[c]) return false;
@@ -241,11 +227,8 @@ bool StateSpace::make_room(Layer& layer, size_t pending_count, size_t candidate_
          budget_.make_room(layer.used, classes_.size()) && budget_.make_room(trails_, 1);
 }
 
-// Adds the newly built search state (scratch_) to `layer`, unless is_surpassed() finds that the
-// state is not worth keeping, or memory runs out.
-//
-// The new state was built by extending an earlier state. Pass State::trail of that earlier state as
-// `parent`, so that the whole order of operations can be traced back later.
+// Adds the newly built state (scratch_) to `layer`, unless the state is not worth keeping or memory
+// runs out.
 void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
   if (full_ || is_surpassed(layer)) {
     trail_ops_.resize(trail_begin_);
@@ -257,6 +240,8 @@ void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
     return;
   }
   scratch_.trail = static_cast<uint32_t>(trails_.size());
+  // `parent` is the trail of the state that the new state extends. Link to it, so that the whole
+  // order of operations can be traced back later.
   trails_.push_back({parent, trail_begin_, static_cast<uint32_t>(trail_ops_.size())});
   scratch_.pending_begin = layer.pending.size();
   scratch_.pending_count = static_cast<uint32_t>(scratch_pending_.size());
@@ -329,17 +314,15 @@ void StateSpace::rebuild_table(Layer& layer) {
   for (size_t s = 0; s < layer.states.size(); ++s) put_into_table(layer, s);
 }
 
-// Begins to build a new search state, by copying layer.states[s] into scratch_.
-//
-// Each state has a list of the operations that may take effect next. The copy leaves out element
-// number `skip` of this list, because the caller is about to apply that operation. Pass kNone to
-// copy the whole list.
+// Begins to build a new search state, by copying layer.states[s] into scratch_. Pass kNone as
+// `skip` to copy all of its pending operations.
 void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   scratch_ = layer.states[s];
   const uint32_t* begin = layer.pending.data() + scratch_.pending_begin;
   const uint32_t* end = begin + scratch_.pending_count;
   scratch_pending_.assign(begin, end);
   limit_holds_ = true;
+  // Leave out the pending operation at position `skip`, because the caller is about to apply it.
   if (skip != kNone) {
     limit_holds_ = ops_[begin[skip]].ret != scratch_.limit;
     std::copy(begin + skip + 1, end, scratch_pending_.begin() + static_cast<ptrdiff_t>(skip));
@@ -350,14 +333,13 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   trail_begin_ = static_cast<uint32_t>(trail_ops_.size());
 }
 
-// classes_[c] is a group of identical increments with an unknown outcome. Returns true if one more
-// of them can take effect in the search state layer.states[s]. This requires that:
-// - the group still has an unused increment,
-// - all operations that must come before this increment have taken effect, and
-// - adding the increment to `value` keeps the counter within the bounds that the client has set.
+// Returns true if one more unanswered increment from the group classes_[c] can take effect in
+// layer.states[s], while the counter is `value`.
 bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const AmbiguousClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
+  // The group needs an unused increment that is not waiting for an earlier operation, and the new
+  // value must be within the client's bounds.
   return used < cls.invokes.size() && cls.invokes[used] <= layer.states[s].limit &&
          cls.admits(value);
 }
@@ -371,9 +353,8 @@ void StateSpace::use(size_t c) {
   ++scratch_.spent_count;
 }
 
-// Returns the range [first, last) of the elements of classes_ that have this `delta`. The range may
-// be empty. Each element is a group of identical increments. Several groups can have the same
-// delta, such as "add 2, but do not exceed 10" and "add 2, but do not exceed 50".
+// Returns the range [first, last) of the groups in classes_ that have this `delta`. There can be
+// none, or several with different bounds.
 std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
   const auto low = std::lower_bound(
       classes_.begin(), classes_.end(), delta,
@@ -385,8 +366,7 @@ std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
 }
 
 // Returns true if the increments `other` and `p` make the same change, such as from 5 to 7, and
-// `other` was answered first. The search then need not try `p` before `other`: if `p` first and
-// `other` second is a valid order, then swapping the two gives a valid order too.
+// `other` was answered first. The search then need not try `p` first (see expand_completed()).
 bool StateSpace::covers(uint32_t other, uint32_t p) const {
   const SearchOp& x = ops_[other];
   const SearchOp& y = ops_[p];
@@ -398,9 +378,9 @@ void StateSpace::expand_completed(const Layer& layer, size_t s, Layer& next) {
   const State& state = layer.states[s];
   const uint32_t* pending = layer.pending.data() + state.pending_begin;
   const uint32_t* candidates = layer.candidates.data() + state.candidate_begin;
-  // Choose the increments to try next. If several make the same change, such as from 5 to 7, try
-  // only the one that was answered first. This loses no solution: in a valid order that begins with
-  // one of the others, the two increments can simply swap places.
+  // If several increments make the same change, try only the one that was answered first. This
+  // loses no solution: a valid order that begins with another one stays valid if the two swap
+  // places.
   best_.clear();
   for (uint32_t c = 0; c < state.candidate_count; ++c) {
     const uint32_t i = candidates[c];
@@ -429,24 +409,21 @@ void StateSpace::expand_closure(Layer& layer, size_t s) {
     extra_work_ += classes_.size() + scratch_pending_.size();
     use(c);
     settle();
+    // The new state stays in this layer, because only a successful increment leads to the next one.
     add_scratch(layer, parent);
   }
 }
 
-// Returns how many of the identical increments in the group classes_[c] add up to exactly
-// `missing`. For example, if each adds 2 and `missing` is 6, the result is 3.
-//
-// Returns 0 instead in these cases:
-// - No number of them gives this sum.
-// - Not enough of them can take effect next in layer.states[s], for example because most are
-//   already used up.
-// - A single increment is enough. expand_directed() has already tried that.
+// Returns how many of the identical increments in classes_[c] add up to exactly `missing`, such as
+// 3 increments of +2 for 6. Returns 0 unless two or more usable increments give this sum.
 uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128 missing) const {
   const AmbiguousClass& cls = classes_[c];
   const __int128 count = missing / cls.delta;
   const uint32_t used = layer.used[s * classes_.size() + c];
+  // Ignore a single increment, because expand_directed() has already tried that.
   if (count < 2 || count * cls.delta != missing || count > cls.invokes.size() - used) return 0;
   const uint32_t whole = static_cast<uint32_t>(count);
+  // All of these increments must be able to take effect next in this state.
   if (cls.invokes[used + whole - 1] > layer.states[s].limit) return 0;
   // Check that none of these `count` equal increments would take the counter out of bounds. They
   // all move the counter in the same direction, so it is enough to check the first and the last
@@ -462,11 +439,10 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   const State state = layer.states[s];
   for (size_t i = 0; i < state.pending_count; ++i) {
     const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
-    // The code below looks for increments with an unknown outcome that bring the counter to op.pre,
-    // the value that `op` saw. There is nothing to look for in two cases:
-    // - `op` is a rejected increment, which reveals no exact value. expand_closure() handles those.
-    // - The counter already has this value.
+    // A rejected increment reveals no exact value, so it is left to expand_closure(). An operation
+    // that saw the counter's current value needs no explanation.
     if (op.kind == SearchOp::Kind::kRejected || op.pre == state.value) continue;
+    // Look for unanswered increments that bring the counter to op.pre, the value that `op` saw.
     const auto [low, high] = classes_of(__int128{op.pre} - state.value);
     if (low == high && !several) continue;
     const uint32_t* pending = layer.pending.data() + state.pending_begin;
@@ -484,16 +460,13 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   }
 }
 
-// Tries to explain the counter value that an operation saw, by combining several increments with an
-// unknown outcome. For example, if the counter is 3 and a read returned 9, the function may try
-// 2+2+2 and 1+5. It adds a new search state for each combination that works.
-//
-// The function starts from the state layer.states[s]. The operation to explain, such as the read
-// above, is element `i` of that state's list of pending operations.
+// Tries to explain the value that an operation saw by a sum of unanswered increments, such as 2+2+2
+// or 1+5 for a jump from 3 to 9. Adds a new state for each sum that works.
 void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
   const State state = layer.states[s];
+  // The operation to explain is number `i` among those that may come next in this state.
   const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
   const __int128 missing = __int128{op.pre} - state.value;
   for (size_t c = 0; c < classes_.size(); ++c) {
@@ -509,14 +482,12 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   }
 }
 
-// Creates a search state in which unanswered increments explain the value that an operation saw.
-// For example, the counter is 3 in layer.states[s], but a read returned 5. The function applies an
-// unanswered +2, and then the read.
-//
-// `batch` holds the unanswered increments. `i` is the position of the operation (here, the read)
-// among those that may come next.
+// Creates a state from layer.states[s] by applying the unanswered increments in `batch`, and then
+// the operation whose answer they explain. For example, a +2 lets a read return 5 after the counter
+// was 3.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
+  // The explained operation is number `i` among those that may come next in this state.
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
   const bool is_increment = ops_[p].kind == SearchOp::Kind::kIncrement;
   load_scratch(layer, s, is_increment ? i : kNone);
@@ -527,8 +498,8 @@ void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& bat
     take_increment(p);
   }
   settle();
-  // Only a successful increment moves a state to the next layer. Reads and unanswered increments do
-  // not.
+  // All states in a layer have applied the same number of successful increments. So the new state
+  // belongs in `next` only if it has applied one more.
   add_scratch(is_increment ? next : layer, parent);
 }
 
@@ -537,6 +508,8 @@ void StateSpace::cut(Layer& layer, size_t width) {
   std::vector<uint32_t>& ranking = ranking_;
   ranking.resize(layer.states.size());
   std::iota(ranking.begin(), ranking.end(), 0U);
+  // Prefer the states that have used fewer unanswered increments, because the search can still use
+  // the rest. In a tie, the lower State::lateness wins.
   std::nth_element(ranking.begin(), ranking.begin() + static_cast<ptrdiff_t>(width), ranking.end(),
                    [&](uint32_t a, uint32_t b) {
                      const State& x = layer.states[a];
@@ -604,23 +577,20 @@ void StateSpace::reset_trails() {
 }
 
 void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
-  // Each element of trails_ records the operations that led to one state. Remove the elements that
-  // are no longer needed. `places` serves two purposes in turn:
-  // 1. places[i] is set to 1 if trails_[i] is still in use.
-  // 2. When that element is moved towards the front of trails_, places[i] is set to its new
-  //    position.
+  // Mark the trails that are still in use, by setting their element of `places` to 1.
   std::vector<uint32_t> places;
   if (!budget_.make_room(places, trails_.size())) return;
   places.assign(trails_.size(), 0);
   for (const Layer* layer : layers) {
     for (const State& state : layer->states) places[state.trail] = 1;
   }
-  // A trail is a list of operations. It stores only the last few, and links to a parent trail for
-  // the earlier ones. So the ancestors of a trail that is in use must be kept too. A parent always
-  // comes before its children in trails_, so one pass from back to front finds all ancestors.
+  // A trail links to a parent for its earlier operations, so mark the ancestors too. Parents come
+  // before their children in trails_, so one backward pass finds them all.
   for (size_t t = trails_.size(); t-- > 1;) {
     if (places[t] != 0) places[trails_[t].parent] = 1;
   }
+  // Move the marked trails to the front. From here on, `places` receives the new position of each
+  // trail.
   places[0] = 0;
   uint32_t trail_count = 1;
   uint32_t op_count = 0;

@@ -43,10 +43,8 @@ namespace tally::sim::checker {
 struct SearchOp {
   enum class Kind : uint8_t { kIncrement, kGet, kRejected };
 
-  // For a successful operation, `pre` and `post` are the counter's value before and after it.
-  //
-  // A rejected increment uses the two fields differently: it would have succeeded at any counter
-  // value from `pre` to `post`. So the counter must have been outside this range.
+  // For a successful operation, the counter's value before and after it. For a rejected increment,
+  // the range of counter values at which it would have succeeded.
   int64_t pre;
   int64_t post;
   int64_t invoke;
@@ -54,11 +52,9 @@ struct SearchOp {
   uint32_t index;  // position in the history
   Kind kind;
 
-  // Returns true if this operation is one of the following:
-  // - a read that returned `value`, or
-  // - a rejected increment that would be out of bounds if it were added to `value`.
-  //
-  // In both cases, the operation can take effect while the counter is `value`, and changes nothing.
+  // Returns true if this operation changes nothing, and its answer is correct for a counter at
+  // `value`. That is a read that returned `value`, or a rejected increment that would go out of
+  // bounds.
   bool observes(int64_t value) const {
     if (kind == Kind::kGet) return pre == value;
     return kind == Kind::kRejected && (value < pre || value > post);
@@ -66,13 +62,13 @@ struct SearchOp {
 };
 
 // A group of identical increments with an unknown outcome. For example, they all say "add 2, but
-// only if the result is from 0 to 10". The two vectors below list them in the order in which they
-// were invoked. The increments are interchangeable, so the search always uses them in that order,
-// and only has to remember how many it has used.
+// only if the result is from 0 to 10".
 struct AmbiguousClass {
   int64_t delta;
   int64_t lower;
   int64_t upper;
+  // Both vectors are sorted by invocation time. The increments are interchangeable, so the search
+  // always uses them in this order, and only remembers how many it has used.
   std::vector<int64_t> invokes;   // the invocation time of each increment
   std::vector<uint32_t> indexes;  // the position of each increment in the history
 
@@ -95,21 +91,15 @@ struct AmbiguousClass {
 // The `_begin` and `_count` fields say which part of each vector belongs to this state.
 struct State {
   int64_t value = 0;
-  // An operation may take effect next only if it was invoked by this time. For example, suppose
-  // that A returned at time 100, and has not taken effect yet. Then an operation that was invoked
-  // at time 120 must wait for A. So `limit` is the earliest return time among the answered
-  // operations that have not taken effect yet.
+  // The earliest return time among the answered operations that have not taken effect yet. An
+  // operation that was invoked after this time must wait for the one that returned then.
   int64_t limit = 0;
-  // A score for choosing which states to keep when the search has too many. Lower is better.
-  //
-  // An increment must take effect before it returns, so its return time is a deadline. The score is
-  // the sum of the deadlines of the successful increments that have taken effect, scaled down to
-  // prevent an overflow. A low sum means that the urgent increments are done, which makes the rest
-  // easier to put in a valid order.
+  // The sum of the return times of the successful increments that have taken effect, scaled down to
+  // prevent an overflow. The search prefers a low sum: the urgent increments are then done, which
+  // makes the rest easier to order.
   uint64_t lateness = 0;
-  // The first operation that may not take effect yet, because it began after some remaining
-  // operation had returned. This is a position in StateSpace::ops(). That list is sorted by
-  // invocation time, so the operations after this position may not take effect yet either.
+  // The position in StateSpace::ops() of the first operation that was invoked after `limit`. The
+  // list is sorted by invocation time, so this operation and all later ones must still wait.
   uint32_t next = 0;
   uint32_t spent_count = 0;  // how many increments with an unknown outcome have taken effect
   // Identifies the sequence of operations that led to this state. It is an index into
@@ -121,42 +111,29 @@ struct State {
   size_t candidate_begin = 0;  // position in Layer::candidates
 };
 
-// The checker searches for a valid order of the operations by building many possible orders side by
-// side. Each step extends them by one successful increment. A Layer holds the results of one step,
-// as State objects. After step 3, for example, three successful increments have taken effect in
-// each State, though not necessarily the same three. No State is stored twice.
+// The search states in which the same number of successful increments have taken effect, though not
+// necessarily the same ones. Each step of the search builds the next Layer.
 struct Layer {
+  // No state is stored twice, even if several orders of the operations lead to it.
   std::vector<State> states;
-  // Each element of `states` has a list of the operations that could take effect next. If A
-  // returned before B began, then B is listed only once A has taken effect.
-  //
-  // This vector is the concatenation of all those lists. It stores each operation as a position in
-  // StateSpace::ops().
+  // For each state, the operations that could take effect next, as positions in StateSpace::ops().
+  // The lists of all states are stored one after another.
   std::vector<uint32_t> pending;
-  // The successful increments that the search can try next. For example, if the counter is 5 in
-  // some state, an increment from 5 to 7 may qualify, but an increment from 6 to 8 does not.
-  //
-  // As in `pending`, the lists of all states are stored one after another. Each element is a
-  // position in that state's part of `pending`.
+  // For each state, the pending successful increments that start from the counter's current value.
+  // Each is stored as a position in that state's part of `pending`.
   std::vector<uint32_t> candidates;
-  // A table, stored row by row. Each row belongs to one element of `states`. Each column belongs to
-  // one group of identical increments with an unknown outcome (AmbiguousClass). A cell says how
-  // many increments of that group have taken effect in that state.
+  // How many unanswered increments of each AmbiguousClass have taken effect in each state. The
+  // table is stored row by row, with one row for each state.
   std::vector<uint32_t> used;
-  // A hash table for finding duplicates among `states` quickly. Each slot holds a position in
-  // `states` plus 1, or 0 if the slot is free. While there are only a few states, the table stays
-  // empty, because comparing a new state with all of them is fast enough.
+  // A hash table for finding duplicates among `states`, once there are too many to compare one by
+  // one. Each slot holds a position in `states` plus 1, or 0 if it is free.
   std::vector<uint32_t> slots;
 
   void clear();
 };
 
-// Creates the states for the checker's search for a valid order of the operations. A state says
-// which operations have been applied to the counter so far. The class creates the initial state,
-// and the states that can follow any given state.
-//
-// It also records the order of the operations that led to each state. Once a state contains all
-// answered operations, this order is the result of the search: the linearization.
+// Creates the states of the search for a linearization: the initial state, and those that can
+// follow a given state. It also records the order of the operations that led to each state.
 class StateSpace {
  public:
   // Prepares a search for a valid order of the operations in `ops`. The memory that the search
@@ -175,23 +152,17 @@ class StateSpace {
   // solution, so finding no linearization does not prove a violation.
   bool is_full() const { return full_; }
   void set_full(bool full) { full_ = full; }
-  // The caller limits the number of search steps, but some steps are much slower than others, for
-  // example because they compare long lists. This function returns the extra cost of such steps
-  // since the last call. A result of 3 means that the caller should count 3 additional steps.
+  // Returns how many additional search steps the caller should count for slow work, such as
+  // comparing long lists, that was done since the last call.
   uint64_t take_extra_work();
 
-  // kNoLimit is the default for set_variant_count_max(), which limits how many variants of one
-  // state the search keeps. Variants are different ways to explain the same answers by increments
-  // with an unknown outcome. For example, if the counter rose by 5, one variant may assume +2 and
-  // +3, and another a single +5. There can be very many variants, so the fast, incomplete search
-  // keeps only a few. The exhaustive search needs them all.
+  // The default for set_variant_count_max(). The exhaustive search needs all variants of a state.
   static constexpr size_t kNoLimit = ~size_t{0};
+  // Limits how many variants of one state are kept, because there can be very many. Variants
+  // explain the same answers by different unanswered increments, such as +2 and +3 instead of +5.
   void set_variant_count_max(size_t count) { variant_count_max_ = count; }
 
-  // Makes the search's starting state the only element of `layer.states`. In this state, the
-  // counter has its initial value, for example 0. Reads that returned 0 and can come first have
-  // already taken effect. So have rejected increments that fit this value and can come first. They
-  // change nothing, so it never helps to postpone them.
+  // Makes the search's starting state the only element of `layer.states`.
   void make_start(Layer& layer);
   // Returns true if every operation that got an answer has been applied in `state`. The search is
   // then finished: it has found an order of the operations that explains all answers.
@@ -203,10 +174,8 @@ class StateSpace {
   // successful. Tries each such increment that can take effect next, and adds the resulting states
   // to `next`.
   void expand_completed(const Layer& layer, size_t s, Layer& next);
-  // Tries out what happens if one more unanswered increment takes effect in layer.states[s].
-  // Creates a new state for each such increment that can come next. The new states are added to
-  // `layer` itself, because only an increment that was answered with success leads to the next
-  // layer.
+  // Adds to `layer` a new state for each unanswered increment that can take effect next in
+  // layer.states[s].
   void expand_closure(Layer& layer, size_t s);
   // Assumes that an increment with an unknown outcome took effect, but only where this explains the
   // answer to another operation. For example, suppose that the counter is 3 in state `s`, and that
@@ -216,10 +185,7 @@ class StateSpace {
   // is a get, the state is added to `layer`. If `several` is true, the function also tries to reach
   // the value with several equal increments, or with two different ones.
   void expand_directed(Layer& layer, size_t s, bool several, Layer& next);
-  // Keeps only the `width` most promising search states in `layer`, and drops all others. A state
-  // is more promising if fewer increments with an unknown outcome have taken effect in it, because
-  // the search can still use the rest. In a tie, the state with the lower score State::lateness
-  // wins.
+  // Keeps only the `width` most promising search states in `layer`, and drops all others.
   void cut(Layer& layer, size_t width);
 
   // Makes `to` a copy of `from`. If there is not enough memory, `to` stays unchanged, and is_full()
@@ -243,25 +209,23 @@ class StateSpace {
   void keep_trails(const std::vector<Layer*>& layers);
 
  private:
-  // A trail is the sequence of operations by which the search has reached a state. To save memory,
-  // it stores only what it adds to an earlier trail. For example, "A, B, C" is stored as a link to
-  // "A, B", plus C.
-  //
-  // The earlier trail is trails_[parent]. The added operations are the range [begin, end) of
-  // trail_ops_.
+  // The sequence of operations that led to a state. To save memory, a trail stores only what it
+  // adds to an earlier trail: "A, B, C" is stored as a link to "A, B", plus C.
   struct Trail {
+    // The position of the earlier trail in trails_.
     uint32_t parent;
+    // The added operations are the range [begin, end) of trail_ops_.
     uint32_t begin;
     uint32_t end;
   };
 
   // A few increments with an unknown outcome that the search lets take effect together, such as
-  // "+2, +2, +2" or "+2, +5". A class is a group of identical increments, given as a position in
-  // classes_. The batch takes `first_count` increments from `first_class`. It then takes one from
-  // `second_class`, unless `second_class` is kNone.
+  // "+2, +2, +2" or "+2, +5".
   struct Batch {
+    // The batch begins with `first_count` identical increments from classes_[first_class].
     size_t first_class;
     uint32_t first_count;
+    // One increment from classes_[second_class] follows, unless this field is kNone.
     size_t second_class;
   };
 
@@ -289,9 +253,8 @@ class StateSpace {
   void add_several(Layer& layer, size_t s, size_t i, Layer& next);
   void add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
 
-  // The vectors trails_ and trail_ops_ record the orders of operations that the search has tried.
-  // Their unneeded entries are not deleted until the vectors have more than this many entries in
-  // total. Deleting them earlier would free too little memory to be worth the time.
+  // Unneeded trails are kept until trails_ and trail_ops_ together have more than this many
+  // entries. Deleting them earlier would free too little memory to be worth the time.
   static constexpr size_t kTrailCountMany = size_t{1} << 16;
 
   const int64_t initial_;
@@ -313,10 +276,8 @@ class StateSpace {
   // The search builds each new State here, before it stores the State in a Layer. The vectors below
   // whose names begin with scratch_ belong to this State too.
   State scratch_;
-  // True if scratch_.limit is up to date. The search uses that time to decide which operations may
-  // come next (see State::limit). Computing it takes a loop over many operations, so enable()
-  // computes it again only if this flag is false. The flag must be cleared when the operation that
-  // returns first is removed from scratch_pending_.
+  // True if scratch_.limit, the earliest return time in scratch_pending_, is up to date. This saves
+  // enable() a long loop. Whoever removes the operation with that return time must clear the flag.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
   // The successful increments that may take effect next in the State that is being built. Each is
@@ -328,9 +289,8 @@ class StateSpace {
   std::vector<uint32_t> best_;
   std::vector<uint32_t> ranking_;
   Layer kept_;
-  // While the search builds a new State, it appends each operation that takes effect to the vector
-  // trail_ops_. This is the size that the vector had before. If the new State is discarded, the
-  // search cuts the vector back to this size.
+  // The size that trail_ops_ had before the search began to build the new State. If that State is
+  // discarded, the vector is cut back to this size.
   uint32_t trail_begin_ = 0;
 };
 

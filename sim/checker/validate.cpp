@@ -47,12 +47,8 @@ std::string operation_error(const Operation& op) {
   return {};
 }
 
-// A quick check that no client reuses a sequence number or has overlapping operations. Returns true
-// if the history lists each client's operations in order: the sequence numbers rise, and each
-// operation returns before the next is invoked. Nearly all histories pass.
-//
-// A result of false does not prove that the history is invalid: it may just be unsorted. The caller
-// must then run slower checks.
+// Returns true if each client's operations are listed in order, with rising sequence numbers and no
+// overlap in time. False proves nothing: the history may be valid but unsorted.
 bool lanes_are_in_order(const History& history) {
   // Describes the most recent operation of one client. `goes_on` is true if that operation has
   // returned. Only then may the client start another one.
@@ -75,8 +71,8 @@ bool lanes_are_in_order(const History& history) {
   return true;
 }
 
-// A client must give each of its operations a different sequence number. Returns the position in
-// the history of the first operation that breaks this rule, or kNone if there is none.
+// Returns the position of the first operation whose client has used the same sequence number
+// before, or kNone if there is none.
 // REQUIRES: `order` contains the numbers 0 to history.size() - 1. The function reorders them.
 size_t first_duplicate(const History& history, std::vector<size_t>& order) {
   std::sort(order.begin(), order.end(), [&](size_t a, size_t b) {
@@ -98,9 +94,7 @@ size_t first_duplicate(const History& history, std::vector<size_t>& order) {
 }
 
 // Finds two operations of the same client that overlap in time. Returns their positions in the
-// history in descending order, such as (7, 3), or (kNone, kNone) if there is no overlap. If it
-// finds several pairs, it returns one whose greater position is lowest, so that the first error is
-// reported. For example, it returns (7, 3) rather than (9, 1).
+// history, the greater one first, or (kNone, kNone) if there is no overlap.
 // REQUIRES: `order` contains the numbers 0 to history.size() - 1. The function reorders them.
 std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size_t>& order) {
   auto end_of = [&](size_t index) {
@@ -123,6 +117,7 @@ std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size
     if (history[before].client != history[after].client) continue;
     if (!ends_lane(before) && end_of(before) <= history[after].invoke_ns) continue;
     const std::pair<size_t, size_t> found{std::max(before, after), std::min(before, after)};
+    // Report the error that appears first in the history: prefer (7, 3) to (9, 1).
     if (found.first < first.first) first = found;
   }
   return first;

@@ -15,10 +15,8 @@
 
 namespace tally::sim {
 
-// The events that can trigger a fault when a system other than Tally is tested. For example, a node
-// can be crashed as soon as it becomes leader.
-//
-// The system need not report these events. ForeignHost detects them by watching the node's status.
+// The events that can trigger a fault in a system other than Tally. The system need not report
+// them, because ForeignHost detects them by watching the node's status.
 inline constexpr std::array kGeneralNotes = {NoteKind::recovered,
                                              NoteKind::higher_term_seen,
                                              NoteKind::became_candidate,
@@ -79,9 +77,9 @@ class ForeignHost final : public Host, private NodeEnv {
   void trace(std::string_view text) override;
   void violate(std::string_view rule, std::string details) override;
 
-  // Returns true if the simulated process has stopped or crashed. This can happen in the middle of
-  // one of the node's functions, which the simulator cannot interrupt. The function then runs to
-  // its end, and the host must ignore what it does, such as sending messages.
+  // Returns true if the simulated process has stopped or crashed. The simulator cannot interrupt
+  // the node's code in the middle of a function, so the host must ignore whatever that code still
+  // does.
   bool has_ended() const { return has_stopped_ || is_crashing(); }
   void note(NoteKind kind, std::string_view format, uint64_t a, uint64_t b = 0);
   void note_role(const NodeStatus& now);

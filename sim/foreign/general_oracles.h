@@ -38,10 +38,10 @@ class GeneralOracles final : public Oracles {
  private:
   // An entry that at least one node has committed.
   struct Committed {
-    // The first node that committed the entry, and the term in which it did so. `node` is kNoNode
-    // if the simulator has never seen the entry in a log. This happens if a node commits the entry
-    // and replaces it by a snapshot in the same step.
+    // The first node that committed the entry. kNoNode if the simulator never saw the entry,
+    // because a node committed it and replaced it with a snapshot in the same step.
     NodeId node;
+    // The term in which that node committed the entry.
     Term committed_in;
     // The term of the entry, and a hash of its content.
     Term term;

@@ -27,11 +27,11 @@ std::vector<std::string> Journal::recover() {
     records.emplace_back(record.payload);
     size_ += consumed;
   }
-  // Cut off the bytes after the last valid record. They come from a write that a crash has
-  // interrupted, and must never be used. If they stayed, a later recovery could find an intact
-  // record among them, and mistake it for the continuation of the journal.
+  // Any bytes after the last valid record come from a write that a crash interrupted.
   if (size_ < *size) {
     phase_ = Phase::kWrite;
+    // Cut these bytes off. Otherwise a later recovery could find an intact record among them, and
+    // mistake it for the next record of the journal.
     disk_.truncate(file_, size_, token_);
   }
   return records;

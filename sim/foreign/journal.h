@@ -1,9 +1,7 @@
-// Journal is a file of records on a simulated disk. When a system other than Tally runs in the
-// simulator, it can use a Journal to store data safely, instead of calling Disk directly.
+// Journal is a file of records on a simulated disk. A system other than Tally can use it to store
+// data safely, instead of calling Disk directly.
 //
-// Records become durable in the order in which they were added. After a crash, the file contains
-// every record that was reported as durable. It may also contain some of the following records, but
-// never only a part of a record. A journal cannot handle damaged files, and it never shrinks.
+// A journal cannot handle damaged files, and it never shrinks.
 #pragma once
 
 #include <cstdint>
@@ -16,13 +14,12 @@
 
 namespace tally::sim {
 
+// Records become durable in the order in which they were added. A crash preserves every record that
+// was reported as durable, and perhaps some later ones, but never a partial record.
 class Journal {
  public:
-  // Creates a journal that stores its records in `file`.
-  //
-  // The disk reports the result of each call to the node, and not to the journal. The results of
-  // the journal's calls carry `token`. When the node gets such a result, it must call
-  // on_disk_done() if the disk call succeeded, and otherwise stop.
+  // Creates a journal that stores its records in `file`. It passes `token` with its disk calls, so
+  // that the node can recognise their results (see on_disk_done()).
   Journal(Disk& disk, std::string file, DiskToken token)
       : disk_(disk), file_(std::move(file)), token_(token) {}
 
@@ -35,6 +32,8 @@ class Journal {
   // Begins to write the added records. Does nothing while the disk is still busy with earlier
   // records, so call this function each time that the node wakes up.
   void flush();
+  // The disk reports its results to the node, not to the journal. When a result carries the
+  // journal's token, the node must call this function on success, and must stop on failure.
   void on_disk_done();
   // Returns true if all added records are durable.
   bool is_durable() const { return waiting_.bytes.empty() && writing_.bytes.empty(); }

@@ -28,8 +28,9 @@ namespace tally::sim {
 struct SystemMessage {
   std::string bytes;
   // The kind of the message, such as "Prepare". A scenario can use this name to lose or delay only
-  // messages of this kind. If the name also occurs in MessageType, such as "HEARTBEAT", diagrams of
-  // the run draw the message in the same style as Tally's message of that name.
+  // these messages.
+  //
+  // Diagrams use Tally's styles for names that occur in MessageType, such as "HEARTBEAT".
   std::string name = "message";
   // A description of the message for the trace. If it is empty, the trace shows the field `name`
   // instead.
@@ -115,9 +116,8 @@ class SystemNode {
   // node may handle it at once, or in the next call of wake().
   virtual void receive(NodeId from, std::string_view bytes) = 0;
   virtual void request(SystemRequest request) = 0;
-  // Lets the node do its work. Called at the time that the node has requested with
-  // Clock::set_deadline(). Also called soon after the node has got a message, a request or the
-  // result of a disk call. Afterwards, the simulator checks that the node has broken no rule.
+  // Lets the node do its work. Called at the deadline from Clock::set_deadline(), and soon after a
+  // message, a request or a disk result arrives. The simulator checks the node after each call.
   virtual void wake() = 0;
 
   // ---- Optional: the node's internal state. The more the node reports, the more the simulator can
@@ -144,18 +144,16 @@ class SystemNode {
   // the voters never change.
   virtual std::optional<std::vector<NodeId>> voters() const { return std::nullopt; }
 
-  // ---- Optional: commands of an administrator, such as "take a snapshot now". Such commands can
-  // disturb a system, so the simulator treats them as faults, and injects them at random. All are
-  // off by default. To enable one, make System::survives() return true for its FaultKind.
+  // ---- Optional: commands of an administrator. They can disturb a system, so the simulator
+  // injects them at random, as faults. To enable one, make System::survives() return true for its
+  // FaultKind.
 
-  // Tells this node, which is the leader, to hand leadership over to the node `to`. Used for faults
-  // of kind TRANSFER.
+  // TRANSFER: this node, the leader, should hand leadership over to the node `to`.
   virtual void transfer_leadership(NodeId /*to*/) {}
   // TAKE_SNAPSHOT: this node should take a snapshot now.
   virtual void take_snapshot() {}
-  // Tells this node, which is the leader, to make `voters` the only voters. Used for faults of kind
-  // CHANGE_MEMBERS. The simulator repeats the call from time to time, so it is enough to do one
-  // step of the change in each call.
+  // CHANGE_MEMBERS: this node, the leader, should make `voters` the only voters. The simulator
+  // repeats the call, so one step of the change per call is enough.
   virtual void change_voters(const std::vector<NodeId>& /*voters*/) {}
 };
 
@@ -169,13 +167,11 @@ class System {
   // empty. `env` outlives the node.
   virtual std::unique_ptr<SystemNode> start_node(NodeEnv& env) = 0;
 
-  // Returns true if the system promises to survive this kind of fault. The simulator causes only
-  // such faults. The default is true for network faults, crashes, pauses, clock jumps and slow
-  // disks. It is false for disk errors, damaged files and commands of an administrator.
+  // Returns true if the system promises to survive this kind of fault, so the simulator may inject
+  // it. The default is true only for network faults, crashes, pauses, clock jumps and slow disks.
   virtual bool survives(FaultKind kind) const;
-  // Returns true if the system makes progress only while all its nodes are running. At the end of
-  // each run, the simulator tests for progress. If the result is true, all nodes are running during
-  // this test. If the result is false, a minority of the nodes is stopped in half of the runs.
+  // Returns true if the system needs all its nodes to make progress. If false, half of the runs
+  // stop a minority of the nodes during the final test for progress.
   virtual bool needs_all_nodes() const { return false; }
   // Changes the parameters that the simulator has chosen for a run. For example, a system that uses
   // TCP can switch off duplicated messages. Scenarios and `--set` can override these changes.
@@ -190,10 +186,8 @@ void set_system(MakeSystem make);
 // Returns true if the simulator tests your own system (see set_system()), and false if it tests
 // Tally.
 bool has_own_system();
-// Creates the adapter through which the simulator runs the system under test. The result is:
-// - your own adapter, if you have called set_system();
-// - otherwise, an adapter for Tally if `params` asks for several Raft groups;
-// - otherwise null, because the simulator runs Tally with one group directly, without an adapter.
+// Creates the adapter for the system under test: your own if you have called set_system(), and
+// otherwise one for Tally. Returns null for Tally with one Raft group, which needs no adapter.
 std::unique_ptr<System> make_system(const Params& params);
 
 }  // namespace tally::sim

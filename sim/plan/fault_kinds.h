@@ -54,9 +54,8 @@ struct FaultTraits {
   bool certain = false;
   // True if the fault stops its target nodes, and they stay down until the fault ends.
   bool takes_down = false;
-  // True if the fault damages data that a disk has stored. The simulator skips such a fault if
-  // fewer than a quorum of the nodes would remain undamaged, because committed entries could then
-  // be lost for good. The parameter faults.damage_majority can switch this protection off.
+  // True if the fault damages stored data. To protect committed entries, the simulator skips such a
+  // fault if it would leave no quorum of undamaged nodes, unless faults.damage_majority is set.
   bool damages = false;
   // True if the fault does not act when it begins, but waits for a certain disk call or message. If
   // no such call or message comes, the fault has no effect.

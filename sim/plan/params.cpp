@@ -55,9 +55,8 @@ void draw_raft(const Swarm& swarm, Params::Raft& raft) {
   raft.set_waiting_requests(swarm.one_of("raft.waiting_requests", {3, 100, 10000, 10000}));
   raft.set_request_timeout_ms(election_ms * swarm.one_of("raft.request_timeout_ms", {1, 3, 10}));
   raft.set_grouping_us(swarm.one_of("raft.grouping_us", {0, 0, 0, 20, 500, 5000}));
-  // A node takes a snapshot after this many bytes of log entries. An entry takes about 30 bytes. So
-  // with the smallest values, the node takes a snapshot after every one to three entries. With the
-  // largest value, the log never becomes long enough for a snapshot.
+  // A log entry takes about 30 bytes. So these values range from a snapshot after every entry to a
+  // limit that the log never reaches.
   raft.set_snapshot_bytes(
       swarm.one_of("raft.snapshot_bytes", {30, 90, 1000, 10000, 1'000'000'000}));
   raft.set_snapshot_interval_ms(election_ms *
@@ -92,9 +91,8 @@ void draw_network(const Swarm& swarm, int64_t election_ms, Params::Network& netw
 
 void draw_disk(const Swarm& swarm, int64_t election_ms, Params::Disk& disk) {
   disk.set_segment_bytes(swarm.one_of("disk.segment_bytes", {1024, 4096, 16384, 65536}));
-  // Make the disk faster if the log files (segments) are small. A write that spans many segments
-  // needs many syncs, one after the other. On a slow disk, they would take longer than an election
-  // timeout, and leaders would keep stepping down even without any fault.
+  // Small log segments need a fast disk, because a write syncs its segments one by one. If that
+  // took longer than an election timeout, leaders would keep stepping down even without faults.
   const int64_t calls_per_election_min = 100 * 1024 / disk.segment_bytes();
   const int64_t worst_us =
       election_ms * 1000 /
@@ -133,10 +131,9 @@ void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& wo
                                   swarm.one_of("workload.session_timeout_ms", {3, 20, 1000}));
   workload.set_session_idle_ms(swarm.one_of(
       "workload.session_idle_ms", {workload.session_timeout_ms() / 2, 100'000'000, 100'000'000}));
-  // Some runs limit the total number of open sessions to twice the number of clients. This needs a
-  // short session timeout. A client that repeats its request for a session can get an extra
-  // session, which it never uses. With a long timeout, these unused sessions would soon fill all
-  // places.
+  // Allow a tight limit on sessions only if they expire quickly. A client that repeats its request
+  // for a session can get an extra one, and these unused sessions would otherwise soon reach the
+  // limit.
   const int64_t few =
       workload.session_timeout_ms() <= 20 * election_ms ? 2 * workload.clients() : 1000;
   workload.set_sessions_max(swarm.one_of("workload.sessions_max", {few, 1000, 1000}));
@@ -174,9 +171,8 @@ int64_t entry_capacity(const Params& params) {
 void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params::Faults& faults) {
   const int64_t length_ms = election_ms * swarm.one_of("faults.length_ms_max", {2, 6, 12});
   faults.set_length_ms_max(length_ms);
-  // Choose the average time between the beginnings of two faults. If it is long compared with the
-  // duration of the faults, faults rarely overlap. If it is short, several faults are often active
-  // at the same time. Both should be tested, so the choice is random.
+  // Vary the average time between faults relative to their duration, so that faults overlap often
+  // in some runs and rarely in others.
   faults.set_interval_ms(
       std::max(3 * election_ms, length_ms / swarm.one_of("faults.interval_ms", {1, 2, 3})));
   // Leave 15 election timeouts without faults at the start of the run, at its end, or both. This
@@ -209,18 +205,16 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
   // Choose the percentage of faults that are triggered by an event in a node, such as its election.
   // The other faults begin at random times. In half of the runs, the percentage is 0.
   faults.set_aimed_percent(swarm.one_of("faults.aimed_percent", {0, 0, 40, 80}));
-  // A fault's weight says how often it is chosen. By chance, the loop above may give the weight 0
-  // to all faults of an enabled category, such as all network faults. The run would then have no
-  // such fault. To prevent this, add 1 to the weight of one simple fault in each enabled category.
+  // The loop above may have given the weight 0 to every fault of an enabled category. So make sure
+  // that one simple fault in each enabled category can be chosen.
   if (network) faults.set_partition(faults.partition() + 1);
   if (process) faults.set_crash(faults.crash() + 1);
   if (slow) faults.set_slow_disk(faults.slow_disk() + 1);
   if (disk) faults.set_sync_fails(faults.sync_fails() + 1);
 }
 
-// In about one run in five, replaces the random mix of faults by a theme: a few kinds of fault that
-// create one dangerous situation again and again. For example, every new leader is cut off soon
-// after its election. A random mix would hardly ever do this.
+// In about one run in five, replaces the random mix of faults with a theme: a few kinds of fault
+// that keep creating one dangerous situation, which a random mix would hardly ever reach.
 void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   enum Theme : int64_t { kNoTheme, kLeadersFall, kLateFollowers };
   const int64_t theme =
@@ -241,18 +235,15 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
     faults.set_aimed_percent(100);
     return;
   }
-  // The other theme, kLateFollowers, creates this rare situation:
-  // 1. A node restarts and needs old log entries. The leader has deleted them, and sends a
-  //    snapshot.
-  // 2. Another node becomes leader. It still has the old entries, and sends those instead.
-  //
-  // This can happen only if some nodes have deleted their old entries and others have not. So turn
-  // off automatic snapshots, and let TAKE_SNAPSHOT faults make individual nodes take one.
+  // kLateFollowers tests a follower that begins to catch up from a snapshot, but then gets log
+  // entries instead. Crashes make nodes fall behind, and transfers change the leader meanwhile.
   faults.set_crash(1);
   faults.set_take_snapshot(1);
   faults.set_transfer(1);
   faults.set_aimed_percent(50);
   Params::Raft& raft = *params.mutable_raft();
+  // The first leader must have deleted the old entries, while the next leader still has them. So
+  // turn off automatic snapshots, and let TAKE_SNAPSHOT faults compact the logs of single nodes.
   raft.set_snapshot_bytes(1'000'000'000);
   raft.set_snapshot_interval_ms(100'000 * election_ms);
   raft.set_kept_log_bytes(0);
@@ -353,9 +344,8 @@ Params draw_params(uint64_t seed) {
                params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
   draw_faults(swarm, election_ms, params.nodes(), *params.mutable_faults());
   draw_theme(swarm, election_ms, params);
-  // Turn leases off if clocks can jump. A leader with a lease trusts its clock and answers reads
-  // without asking the other nodes. After a clock jump, it could return old values, and the run
-  // would fail although there is no bug.
+  // Turn leases off if clocks can jump. A leader with a lease trusts its clock, so after a jump it
+  // could return stale values and fail the run without any bug.
   if (params.faults().clock_jump() > 0) params.mutable_raft()->set_lease_ms(0);
   // If the run has spare nodes that can join the group, allow two more kinds of faults:
   // - An administrator changes the members of the group.
@@ -379,6 +369,8 @@ void fit_to_larger_state(Params& params) {
   constexpr int64_t kBytesOfTenEntries = 300;
   Params::Raft& raft = *params.mutable_raft();
   if (raft.snapshot_piece_bytes() > 1) return;
+  // Every piece of a snapshot costs simulator events, and a run with too many events is reported as
+  // a hang, even if it is healthy.
   raft.set_snapshot_bytes(std::max(raft.snapshot_bytes(), kBytesOfTenEntries));
 }
 

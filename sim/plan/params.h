@@ -1,6 +1,5 @@
-// Functions that choose, check and print the parameters of a simulated run. The parameters are
-// either chosen at random from the seed, or set to defaults that cause no faults. Users can then
-// override single parameters. sim/plan/scenario.proto lists all parameters and their ranges.
+// Functions that choose, check and print the parameters of a simulated run. sim/plan/scenario.proto
+// lists all parameters and their ranges.
 #pragma once
 
 #include <cstdint>
@@ -15,17 +14,12 @@ namespace tally::sim {
 // are no faults, and no messages are lost or duplicated.
 Params calm_params();
 
-// Chooses all parameters at random from the seed. Each seed gets its own cluster size, timing, rate
-// of lost messages and mix of faults, a technique known as swarm testing. A seed may switch off
-// whole groups of faults, but never all of them.
-//
-// Each value is computed from the seed and the parameter's name, so adding a parameter does not
-// change the values of the others.
+// Chooses all parameters at random. Each seed gets its own cluster size, timing, message loss and
+// mix of faults (swarm testing). At least one group of faults is always enabled.
 Params draw_params(uint64_t seed);
 
-// Makes snapshots less frequent if `params` sends them in tiny pieces. Every piece costs simulator
-// events, and a run with too many events is reported as a hang, even if it is healthy. Call this
-// for every state machine except the counters, because the others have larger snapshots.
+// Makes snapshots less frequent if `params` sends them in tiny pieces. Call this for every state
+// machine except the counters, because the others have larger snapshots.
 void fit_to_larger_state(Params& params);
 
 // Sets one parameter. `assignment` contains its path and its value, such as
@@ -33,9 +27,8 @@ void fit_to_larger_state(Params& params);
 // describes the error.
 std::string set_param(Params& params, std::string_view assignment);
 
-// Checks that every parameter is set and within its range, and that the parameters do not
-// contradict each other. Returns an empty string if they are valid. Otherwise returns a message
-// about the first error, with the parameter's name, its value and the allowed range.
+// Checks that all parameters are set, within their ranges, and consistent with each other. Returns
+// a message about the first error, or an empty string if there is none.
 std::string params_error(const Params& params);
 
 // Returns the parameters as a single line in protobuf's text format.

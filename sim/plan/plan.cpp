@@ -37,14 +37,12 @@ enum class Aspect : uint64_t {
   kAtWorst,
 };
 
-// draw_healed() computes each of its random numbers by hashing the seed with a key. The keys 0, 1,
-// 2 and so on belong to the nodes. This key is for one more decision: whether all nodes or only a
-// majority are brought back at the end of a run. Any otherwise unused value would do.
+// The key for the random choice of whether draw_healed() heals all nodes. It only has to differ
+// from the keys of the nodes, which are 0, 1, 2 and so on.
 constexpr int64_t kAllHealedKey = 1000;
 
-// Makes the random choices for the faults of a run. In each method, `entry` says which fault the
-// choice is for: 1 for the first fault, 2 for the second, and so on. A choice is computed from
-// `entry` and the seed, so no fault depends on the others.
+// Makes the random choices for the faults of a run. `entry` is the fault's number, counted from 1.
+// Choices are computed from this number and the seed, so no fault depends on another.
 class Drawer {
  public:
   Drawer(uint64_t seed, const Params& params) : seed_(seed), params_(params) {}
@@ -59,9 +57,8 @@ class Drawer {
     const Params::Faults& faults = params_.faults();
     const auto* descriptor = faults.GetDescriptor();
     const auto* reflection = faults.GetReflection();
-    // Each kind of fault has a weight, which says how likely it is to be chosen. The weight of kind
-    // N is in the protobuf field number N + 2 of Params::Faults. For example, PARTITION is kind 1,
-    // so its weight is in field 3.
+    // Choose a kind with a probability proportional to its weight. The weight of kind N is in the
+    // protobuf field number N + 2 of Params::Faults.
     int64_t total = 0;
     for (int kind = FaultKind_MIN; kind <= kLastDrawnKind; ++kind) {
       total += reflection->GetInt64(faults, descriptor->FindFieldByNumber(kind + 2));
@@ -93,9 +90,8 @@ class Drawer {
     }
   }
 
-  // Chooses random nodes for one side of a network partition, and adds them to `side`. It chooses
-  // at least one node, but never all of them. Pass a node's id as `excluded` to keep that node out,
-  // or 0 to allow all nodes.
+  // Adds random nodes to `side`, one side of a network partition: at least one node, but never all.
+  // The node `excluded` is never chosen (0 excludes none).
   // REQUIRES: the cluster has at least two nodes.
   void add_side(uint64_t entry, google::protobuf::RepeatedPtrField<Target>& side,
                 int64_t excluded = 0) const {
@@ -271,9 +267,8 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   }
   const auto possible_count = static_cast<int64_t>(NoteKind::impossible_term);
   auto kind = static_cast<NoteKind>(drawer.between(entry, Aspect::kNote, 0, possible_count - 1));
-  // The line above has chosen a random event to start the fault. It rarely picks the beginning or
-  // end of a membership change, although these moments are important to test. So if extra nodes can
-  // join the cluster in this run, use one of these two events in a third of the cases.
+  // The beginning and the end of a membership change are important to test, but the line above
+  // rarely picks them. If the run has spare nodes, use these notes a third of the time.
   if (params.spares() > 0 && drawer.between(entry, Aspect::kAtChange, 1, 3) == 1) {
     const bool begins = drawer.between(entry, Aspect::kNote, 0, 1) == 0;
     kind = begins ? NoteKind::members_change_begun : NoteKind::members_changed;
@@ -283,11 +278,11 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   note.set_count(kCounts[drawer.between(entry, Aspect::kNoteCount, 0, std::ssize(kCounts) - 1)]);
   const int64_t node = drawer.between(entry, Aspect::kNoteNode, -params.nodes(), params.nodes());
   if (node > 0) note.set_node(node);
-  // In half of the cases, make the fault hit the node whose event has started it (the role
-  // SUBJECT). First check that this fault can take an arbitrary single node as its target.
   const bool takes_turns = fault.kind() == TRANSFER && fault.has_period_ms();
+  // True if the fault still makes sense when its targets are replaced with any one node.
   const bool any_target = fault.target_size() > 0 && fault.kind() != ISOLATE_LEADER &&
                           fault.kind() != BRIDGE && fault.kind() != CHANGE_MEMBERS && !takes_turns;
+  // In half of the cases, make the fault hit the node that reported the note (SUBJECT).
   if (any_target && drawer.between(entry, Aspect::kSubject, 0, 1) == 1) {
     fault.clear_target();
     fault.add_target()->set_role(SUBJECT);
@@ -322,6 +317,7 @@ std::vector<Fault> draw_plan(uint64_t seed, const Params& params) {
 }
 
 bool is_certain(const Fault& fault, const Params& params) {
+  // A fault that waits for a condition may never begin.
   if (!fault.trigger().has_at_ms()) return false;
   const FaultTraits& traits = traits_of(fault.kind());
   if (params.nodes() - params.spares() < traits.nodes_min) return false;
@@ -344,6 +340,8 @@ bool is_certain(const Fault& fault, const Params& params) {
 void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
   const auto certain = [&](const Fault& fault) { return is_certain(fault, params); };
   if (plan.empty() || std::any_of(plan.begin(), plan.end(), certain)) return;
+  // Without this crash, the run might test nothing. For example, every fault might wait for an
+  // event that never happens.
   const Fault drawn = plan.back();
   Fault& crash = plan.back();
   crash.Clear();
@@ -367,9 +365,8 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   std::vector<std::pair<uint64_t, int64_t>> drawn;
   for (int64_t node = 1; node <= params.nodes(); ++node) drawn.emplace_back(bits(node - 1), node);
   std::sort(drawn.begin(), drawn.end());
-  // Decide how many nodes to heal: all of them in half of the runs, and otherwise a bare majority,
-  // such as 3 of 5. If spare nodes may join the group during the run, always heal all nodes,
-  // because we cannot know yet which nodes will form a majority.
+  // Heal all nodes in half of the runs. If spare nodes may join the group, always heal all, because
+  // we cannot know yet which nodes will form a quorum.
   const bool all = bits(kAllHealedKey) % 2 == 0 || params.spares() > 0;
   const size_t count = all ? drawn.size() : drawn.size() / 2 + 1;
   std::vector<int64_t> healed;
@@ -403,6 +400,7 @@ void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
       for (Target& target : *side) {
         if (target.role() != RANDOM_FOLLOWER || target.has_pick()) continue;
         const int64_t last = std::max<int64_t>(0, params.nodes() - 2);
+        // Choose now, so that no random choice is needed during the run.
         target.set_pick(drawer.between(static_cast<uint64_t>(fault.id()), Aspect::kPick, 0, last));
       }
     }
@@ -431,11 +429,10 @@ std::optional<NoteKind> note_named(std::string_view name) {
 
 bool has_end(const Fault& fault) {
   const FaultTraits& traits = traits_of(fault.kind());
-  // Two kinds of faults take only an instant, and so have no duration:
-  // - An action such as a clock jump, unless it is repeated every `period_ms`.
-  // - Damaging a disk, unless the fault also crashes the node (`restart` is true). In that case,
-  //   the duration says how long the node stays down.
+  // An action such as a clock jump has no duration, unless it repeats every `period_ms`.
   if ((traits.at_once && !fault.has_period_ms()) ||
+      // Damage to a disk has a duration only if the node also crashes (`restart`). The duration
+      // then says how long the node stays down.
       (has_field(fault.kind(), "restart") && !fault.restart())) {
     return false;
   }

@@ -18,21 +18,16 @@ namespace tally::sim {
 // be hit.
 inline constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
 
-// Chooses the faults of a run at random. All of them begin before Params::duration_ms is over. The
-// faults are sorted by time, and their ids are counted from 1. Each fault has its own random
-// numbers, so removing one fault from the plan does not change the others.
+// Chooses the faults of a run at random, all beginning before Params::duration_ms. Returns them
+// sorted by time, with ids counted from 1. Removing one fault does not change the others.
 std::vector<Fault> draw_plan(uint64_t seed, const Params& params);
 
-// Returns true if the fault is sure to have an effect, whatever the nodes do. For example, the
-// result is true for a crash of n2 at a fixed time. It is false for a fault that waits for a
-// condition, because the condition may never become true. The function ignores other faults: it
-// does not notice if an earlier fault has already crashed n2.
+// Returns true if the fault is sure to have an effect, as a crash of n2 at a fixed time is. The
+// function ignores other faults, even one that has already crashed n2.
 bool is_certain(const Fault& fault, const Params& params);
 
-// Makes sure that the run tests something. A fault can remain without effect, for example if it
-// waits for an event that never happens. So if is_certain() is false for every fault in the plan,
-// this function replaces the last fault with the crash of a node. It does this even if the
-// parameters allow no crashes. An empty plan stays empty.
+// If no fault in the plan is sure to have an effect (see is_certain()), replaces the last fault
+// with a crash, even if the parameters allow no crashes. An empty plan stays empty.
 void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
 // The limit for the start times and durations of faults, in milliseconds (about 11 days). This is
@@ -48,26 +43,19 @@ inline constexpr FaultKind kLastDrawnKind = FALSE_ALARM;
 // REQUIRES: repeat_error(fault) is empty.
 std::vector<Fault> without_repeats(const Fault& fault);
 
-// A fault can be aimed at "a random follower" (RANDOM_FOLLOWER) instead of a particular node. This
-// function chooses the follower in advance, so that no random choices are needed during the run. It
-// computes the choice from the seed and the fault's id, and stores it in Target::pick, unless that
-// field is already set.
+// Chooses a follower for each RANDOM_FOLLOWER target in the plan, and stores the choice in
+// Target::pick. Keeps any pick that is already set.
 void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
-// At the end of a run, the simulator heals (restarts and reconnects) some nodes, and tests that
-// they make progress again. This function chooses these nodes at random, and returns their ids in
-// ascending order.
-//
-// In half of the runs it chooses all nodes, and in the other half just enough for a quorum. If the
-// members can change during the run, it always chooses all nodes, because nobody knows in advance
-// which of them will form a quorum.
+// Chooses the nodes to heal (restart and reconnect) at the end of a run: either all nodes, or a
+// random quorum. Returns their ids in ascending order.
 std::vector<int64_t> draw_healed(uint64_t seed, const Params& params);
 
-// Says why the description of a fault is invalid. `text` is the error message, or empty if the
-// description is valid. `field` is the path of the wrong field, such as "trigger.at_ms" or
-// "target[1].node". It is empty if no single field is to blame.
+// Says why the description of a fault is invalid.
 struct PlanError {
+  // The error message, or empty if the description is valid.
   std::string text;
+  // The path of the wrong field, such as "target[1].node". Empty if no single field is to blame.
   std::string field;
   bool empty() const { return text.empty(); }
 };
@@ -76,9 +64,8 @@ struct PlanError {
 // are valid.
 PlanError repeat_error(const Fault& fault);
 
-// Checks that every fault in the plan is valid for these parameters. Also gives an id to each fault
-// that has none: its position in the plan, counted from 1. Returns the first error, and sets
-// `culprit` to the index in `plan` of the fault with the error.
+// Checks every fault, and sets each missing id to the fault's position, counted from 1. Returns the
+// first error, and sets `culprit` to that fault's index in `plan`.
 PlanError complete_plan(std::vector<Fault>& plan, const Params& params, size_t& culprit);
 
 // Returns true if the fault stops its target nodes, and they stay down until the fault ends.
@@ -86,10 +73,8 @@ bool takes_down(const Fault& fault);
 // A TRANSFER fault asks the leader to hand leadership over. Returns true if `transfer` names no
 // successor, and leaves the choice to the leader.
 bool lets_leader_choose(const Fault& transfer);
-// Returns true if the fault lasts for a set duration and then ends. Returns false in two cases:
-// - The fault is a single action, such as flipping a bit on a disk.
-// - No duration is given, so the fault lasts until the simulator stops all faults at the end of the
-//   run.
+// Returns true if the fault ends after a set duration. Returns false for an instant action, such as
+// flipping a bit, and for a fault that lasts until the simulator stops all faults.
 bool has_end(const Fault& fault);
 
 // Converts the name of an event that nodes report, such as "became_leader", into its NoteKind.

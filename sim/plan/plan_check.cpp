@@ -94,9 +94,8 @@ PlanError trigger_error(const Trigger& trigger, const Params& params) {
           "trigger.at_ms"};
 }
 
-// Returns the name of a field that is set in `fault` but means nothing for this kind of fault, or
-// an empty string if there is none. The caller reports such a field as an error, because it is
-// probably a mistake.
+// Returns the name of a field that is set but does not apply to this kind of fault, or an empty
+// string if there is none.
 std::string unused_field(const Fault& fault) {
   constexpr std::string_view kForAll[] = {"id",     "trigger", "duration_ms", "kind",
                                           "target", "times",   "every_ms"};
@@ -241,6 +240,7 @@ PlanError amount_error(const Fault& fault) {
 
 PlanError fault_error(const Fault& fault, const Params& params) {
   if (!fault.has_kind()) return {"has no kind", ""};
+  // A field that would be ignored is probably a mistake, so report it as an error.
   const std::string field = unused_field(fault);
   if (!field.empty()) {
     return {fmt::format("has {}, which {} does not take", field, fault_name(fault.kind())), field};

@@ -252,14 +252,14 @@ std::string signs_error(const Scenario& scenario, int& culprit) {
   return {};
 }
 
-// Calls `check` for each item, and returns the first error, or an empty string if there is none.
-// Sets `culprit` to the index of the wrong item. With a `prefix` such as "operation", an error in
-// the third item begins with "operation 3".
+// Calls `check` for each item. Returns the first error and sets `culprit` to that item's index, or
+// returns an empty string if all items pass.
 template <class Items, class Check>
 std::string first_error(const Items& items, std::string_view prefix, int& culprit, Check check) {
   for (culprit = 0; culprit < items.size(); ++culprit) {
     const std::string error = check(items[culprit]);
     if (error.empty()) continue;
+    // With the prefix "operation", an error in the third item begins with "operation 3".
     return prefix.empty() ? error : fmt::format("{} {} {}", prefix, culprit + 1, error);
   }
   return {};
@@ -339,9 +339,8 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
                              ScenarioPart* culprit) {
   Scenario plain = scenario;
   plain.clear_varied();
-  // Check the scenario twice: first as it is written, then with the user's --set options. A --set
-  // option could hide an invalid value in the file. The first check finds such a value before the
-  // call to vary() below computes with it.
+  // Check the scenario without the --set options first. They could hide an invalid value in the
+  // file, and vary() would then compute with that value.
   std::string error = make_run_spec(plain, seed, {}, spec, culprit);
   if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;
@@ -370,12 +369,12 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   if (scenario.varied() && !varies_all) {
     return make_varied_spec(scenario, seed, assignments, spec, culprit);
   }
-  // Base the run on a file in scenarios/, with small random changes (see sim/plan/variations.h).
-  // This applies to every seed with `--scenario like:all`, and to some seeds if the user has named
-  // no scenario. Fall back to a fully random run if the changed scenario conflicts with the --set
-  // options, or if the simulated system is not a single Tally group.
+  // Base the run on a slightly changed file from scenarios/ (see sim/plan/variations.h). This
+  // applies to all seeds with `--scenario like:all`, and to some seeds if no scenario was named.
   if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
+    // Fall back to a fully random run if the variation conflicts with the --set options, or if the
+    // system under test is not a single Tally group.
     if (make_run_spec(variation, seed, assignments, spec).empty() &&
         make_system(spec.params) == nullptr) {
       spec.begins_like = variation.name();
@@ -421,9 +420,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   spec.plan = draw_plan(seed, spec.params);
   make_certain(seed, spec.params, spec.plan);
   if (system != nullptr) fit_plan(*system, spec.plan);
-  // places[i] says which fault of the scenario file spec.plan[i] came from. Error messages need
-  // this to point into the file. The two lists are numbered differently, because spec.plan begins
-  // with randomly generated faults, and lists a repeated fault once for each repetition.
+  // spec.plan[i] comes from the scenario's fault number places[i], which error messages must point
+  // to. The numbers differ because the plan also holds random faults and repetitions.
   std::vector<int> places(spec.plan.size(), 0);
   PlanError wrong;
   for (int place = 0; place < scenario.fault_size(); ++place) {
@@ -510,6 +508,7 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
   if (!expected_violation.empty()) {
     const bool fired = result.violation && result.violation->oracle == expected_violation &&
                        (expected_clause.empty() || result.violation->clause == expected_clause);
+    // The expected violation counts as a success. `reason` keeps its description.
     if (fired) {
       result.verdict = RunResult::Verdict::kOk;
       result.reason = fmt::format("violation, as expected: {}: {}. {}", result.violation->oracle,

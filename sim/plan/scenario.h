@@ -1,8 +1,5 @@
-// A scenario is a text file that describes a run, in the format of sim/plan/scenario.proto. The
-// functions in this file:
-// - parse a scenario,
-// - combine it with a seed and --set options into the complete description of a run, and
-// - check whether the run ended as the scenario expects.
+// A scenario is a text file that describes a run (see sim/plan/scenario.proto). These functions
+// parse a scenario, prepare a run from it, and check whether the run ended as expected.
 #pragma once
 
 #include <cstdint>
@@ -35,15 +32,10 @@ struct ScenarioPart {
 std::string parse_scenario(std::string_view text, std::string_view name, Scenario& scenario,
                            TextPlaces* places = nullptr);
 
-// Fills `spec` with everything that the simulator needs for one run of `scenario` with `seed`, such
-// as the parameters and the faults. For a random run without a scenario file, pass the result of
-// swarm_scenario(), which leaves all choices to the seed.
-//
-// `assignments` contains the user's --set options, such as "nodes=5". They override parameters of
-// the scenario.
-//
-// Returns an empty string on success, and otherwise the first error. If `culprit` is not null, it
-// receives the part of the scenario that contains the error.
+// Fills `spec` with everything needed for one run of `scenario` with `seed`. Returns the first
+// error, or an empty string on success.
+// - `assignments` are the --set options, such as "nodes=5", which override the scenario.
+// - `culprit`, if not null, receives the part of the scenario that contains the error.
 std::string make_run_spec(const Scenario& scenario, uint64_t seed,
                           const std::vector<std::string>& assignments, RunSpec& spec,
                           ScenarioPart* culprit = nullptr);
@@ -53,28 +45,20 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 // string if no position is known.
 std::string place_of(const ScenarioPart& part, const TextPlaces& places);
 
-// Returns the scenario for a run that is started with only a seed: all parameters and faults are
-// chosen at random.
-//
-// For some seeds, make_run_spec() does not use this scenario, but takes a file from scenarios/ and
-// changes that file's scenario a little (see sim/plan/variations.h).
+// Returns the scenario to pass to make_run_spec() if the user names no scenario file. The seed then
+// decides everything, including whether the run is based on a file (see sim/plan/variations.h).
 Scenario swarm_scenario();
 // Returns the scenario for the option `--scenario like:all`, which means "runs that are like any of
 // the scenario files". Each such run takes a random file from scenarios/, and makes small random
 // changes to its times, parameters and faults.
 Scenario all_variations();
 
-// Compares the result of a run with what the scenario expects, and changes the verdict accordingly:
-// - If the scenario expects a certain check to fail, and that check has failed, the verdict becomes
-//   ok. RunResult::reason then describes the expected failure.
-// - If an expectation is not met, the run fails. RunResult::violation then says what was different,
-//   and its field `oracle` contains the text "expectation".
+// Adjusts the verdict in `result` to what the scenario expects. An expected violation makes the
+// verdict ok. An unmet expectation fails the run, as a violation of the oracle "expectation".
 void apply_expectations(const Scenario& scenario, RunResult& result);
 
-// Returns a scenario that repeats this run. It lists all parameters and all faults. It also lists
-// the nodes that the simulator restarts and reconnects after the faults, to test their recovery.
-// Other choices, such as the delays of messages, still come from the seed, which the scenario
-// includes.
+// Returns a scenario that repeats this run. It lists all parameters, faults and healed nodes. Other
+// choices, such as message delays, come from the seed, which it also includes.
 Scenario spelled_out(const RunSpec& spec);
 // Converts the scenario to text that parse_scenario() can read.
 std::string scenario_text(const Scenario& scenario);

@@ -1,10 +1,5 @@
 // Each part of the simulator has its own sequence of random numbers, called a stream. So a change
-// in one part does not affect the random numbers of the others. This file gives each stream a
-// number. To make a random number, draw() in core/draw.h hashes the seed, the stream's number, and
-// a few more inputs, such as the id of a node.
-//
-// Never change or reuse the number of a stream, or old seeds would give different runs. Add new
-// streams at the end.
+// in one part does not affect the random numbers of the others.
 #pragma once
 
 #include <cstdint>
@@ -13,6 +8,11 @@
 
 namespace tally::sim {
 
+// The number of each stream. draw() in core/draw.h hashes this number with the seed and a few more
+// inputs, such as the id of a node.
+//
+// Never change or reuse a number, or old seeds would give different runs. Add new streams at the
+// end.
 enum class Stream : uint64_t {
   // The stream of random numbers for choosing the parameters of a run. A parameter's value is
   // computed from the seed and the parameter's name, such as "raft.heartbeat_ms".
@@ -62,9 +62,8 @@ enum class Stream : uint64_t {
   kLimits = 15,
 };
 
-// The random decisions that the network makes about a message, such as its latency and whether it
-// is lost. The simulator computes each random number as a hash, and includes one of these values in
-// the hash. So the decisions about one message are independent of each other.
+// The random decisions that the network makes about a message. Each decision passes its own
+// enumerator to draw(), so the decisions are independent of each other.
 enum class NetworkAspect : uint64_t {
   kLatency = 1,
   kTail,

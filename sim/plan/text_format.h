@@ -16,15 +16,15 @@ namespace tally::sim {
 // report an error, or skip the field.
 enum class UnknownFields : bool { kRefused = false, kAccepted = true };
 
-// Stores the line and column of every field in a parsed text, for error messages.
+// Stores the line and column of every field in a parsed text, for error messages. Lines and columns
+// are counted from 1.
 class TextPlaces {
  public:
-  // Returns where a field is in the text, as a prefix for error messages: "file:line:column: ".
-  // Lines and columns are counted from 1. Returns an empty string if the field is missing.
+  // Returns "file:line:column: " for the field at `path`, such as "fault[2].target[0].node".
+  // Returns an empty string if the field is missing.
   //
-  // `path` identifies the field, as in "fault[2].target[0].node". Indexes are counted from 0, and
-  // "target" alone means "target[0]". The last index can also be passed separately: of("fault", 2)
-  // is the same as of("fault[2]").
+  // An index in `path` defaults to 0. The last one can also be passed as `index`: of("fault", 2)
+  // means of("fault[2]").
   std::string of(std::string_view path, int index = 0) const;
   // Returns a TextPlaces that finds the fields nested inside `field`. For example,
   // inside("target").of("node") is the same as of("target.node").
@@ -41,9 +41,9 @@ class TextPlaces {
   std::string name_;
 };
 
-// Parses `text` into `message`. `name` is the file name for error messages. If `places` is not
-// null, it receives the line and column of every field. Returns an empty string on success, and
-// otherwise the first error in the form "name:line:column: reason".
+// Parses `text` into `message`. Returns an empty string on success, or the first error as
+// "name:line:column: reason", where `name` is the file name.
+// If `places` is not null, it receives the position of every field.
 std::string parse_text(std::string_view text, std::string_view name, UnknownFields unknown,
                        google::protobuf::Message& message, TextPlaces* places = nullptr);
 

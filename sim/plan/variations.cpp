@@ -19,9 +19,8 @@ namespace {
 // run that follows a scenario file with small random changes (see variations.h).
 constexpr uint64_t kSeedsPerVariation = 4;
 
-// Names the random decisions that are needed to build a variation, such as which scenario file to
-// start from and how to change its times. A decision's random number is a hash of the seed and the
-// decision's enumerator, so the decisions are independent.
+// The random decisions that are needed to build a variation. Each decision passes its own
+// enumerator to draw(), so the decisions are independent of each other.
 enum class Aspect : uint64_t {
   kIsVariation,
   kWhich,
@@ -71,15 +70,13 @@ void change_times(VariationDrawer& drawer, Fault& fault) {
   if (fault.by_ms() > 1) fault.set_by_ms(drawer.changed(fault.by_ms()));
 }
 
-// Copies the settings for the clients' behaviour from the random parameters `drawn` to `params`:
-// how often clients use idempotency keys, resume sessions, and so on. The number of clients and
-// their speed are not copied, because a scenario's faults may depend on them.
-//
-// No client is tied to a single node, either. The scenario may remove that node from the group, and
-// the client would then get no answers at all.
+// Copies the clients' behaviour, such as how often they use idempotency keys, from the random
+// parameters `drawn` to `params`.
 void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params) {
   const Params::Workload& from = drawn.workload();
   Params::Workload& to = *params.mutable_workload();
+  // Do not copy the number of clients or their speed, because the scenario's faults may depend on
+  // them.
   to.set_session_timeout_ms(from.session_timeout_ms() / drawn.raft().election_timeout_ms() *
                             election_ms);
   to.set_leave_percent(from.leave_percent());
@@ -92,19 +89,20 @@ void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params
   to.set_pipelined_percent(from.pipelined_percent());
   to.set_no_retry_percent(from.no_retry_percent());
   to.set_unreached_percent(from.unreached_percent());
+  // Do not tie any client to a single node. The scenario may remove that node from the group, and
+  // the client would then get no answers at all.
 }
 
-// Returns the values for the parameters that `scenario` does not set. Most are the defaults. Two
-// groups of parameters each have a 50% chance of getting random values instead:
-// - how the clients use sessions, keys and retries, and
-// - the sizes of messages, log entries and disk writes.
+// Returns the values for the parameters that `scenario` does not set. Most are the defaults.
 Params open_params(const VariationDrawer& drawer, const Params& drawn, const Scenario& scenario) {
   Params params = calm_params();
   const Params::Raft& given = scenario.params().raft();
+  // Unless the scenario lists its operations, the clients get random behaviour in half of the runs.
   if (scenario.operation().empty() && drawer.between(Aspect::kClients, 1, 2) == 1) {
     const Params::Raft& raft = given.has_election_timeout_ms() ? given : params.raft();
     copy_client_habits(drawn, raft.election_timeout_ms(), params);
   }
+  // Half of the runs get random sizes for messages, log entries and disk writes.
   if (drawer.between(Aspect::kBatches, 1, 2) == 1) return params;
   Params::Raft& raft = *params.mutable_raft();
   raft.set_append_entries(drawn.raft().append_entries());
@@ -115,9 +113,8 @@ Params open_params(const VariationDrawer& drawer, const Params& drawn, const Sce
   return params;
 }
 
-// `drawn` contains randomly chosen parameters. This function copies a random selection of them into
-// the scenario's `params`, such as the rate of lost messages or the errors of the clocks. It never
-// changes timeouts, because the timing of the scenario's faults depends on them.
+// Copies some of the random parameters `drawn`, such as the rate of lost messages, into `params`.
+// Timeouts never change, because the timing of the scenario's faults depends on them.
 void change_params(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   // Replace the scenario's limit on the number of events. That limit is too low once
   // add_random_faults() has added more faults to the run.
@@ -134,18 +131,18 @@ void change_params(const VariationDrawer& drawer, const Params& drawn, Params& p
   network.set_fifo(drawn.network().fifo());
 }
 
-// The length of the calm period, as a multiple of the election timeout. This period has no random
-// faults, so the cluster can commit some entries. A run without any commits would test very little.
-// The period is at the start of the run, or at the end if the random faults begin early.
+// The length of the calm period, in election timeouts. This period has no random faults, so that
+// the cluster can commit entries. A run without commits would test very little.
 constexpr int64_t kCalmTimeouts = 15;
 
 // Changes `params` so that random faults begin at a random moment, in addition to the scenario's
-// own faults. The random faults go on for 5 to 40 election timeouts. Then the run ends (after a
-// calm period, if it needs one), even if the scenario has not finished.
+// own faults.
 void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   const int64_t election_ms = params.raft().election_timeout_ms();
   const int64_t middle_ms = drawer.between(Aspect::kMiddle, 0, params.duration_ms() - 1);
   const int64_t calm_ms = kCalmTimeouts * election_ms;
+  // If the random faults begin too early for a calm period at the start, put that period at the
+  // end.
   const int64_t calm_end_ms = middle_ms < calm_ms ? calm_ms : 0;
   const int64_t damage_majority = params.faults().damage_majority();
   Params::Faults& faults = *params.mutable_faults();
@@ -155,11 +152,11 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
     faults.set_change_members(0);
     faults.set_new_disk(0);
   }
-  // Random faults happen during a period of `rest_ms`, which must contain at least one fault. So
-  // limit the average gap between faults to rest_ms / 4. A gap is at most twice the average, so the
-  // first fault comes in the first half of the period.
+  // How long the random faults go on.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
+  // At least one fault must happen within `rest_ms`. A gap between faults is at most twice this
+  // average, so the first fault comes in the first half of that time.
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
   faults.set_calm_start_ms(middle_ms);
@@ -168,21 +165,23 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
     if (params.nodes() >= traits_of(static_cast<FaultKind>(kind)).nodes_min) continue;
     set_weight(faults, static_cast<FaultKind>(kind), 0);
   }
+  // The run ends at this time even if the scenario has not finished.
   params.set_duration_ms(middle_ms + rest_ms + calm_end_ms);
 }
 
-// The end of the run, from `calm_from_ms` on, should be free of faults, so that the cluster can
-// commit entries. This function shortens a fault of the scenario to end by then. For example, a
-// node that the scenario leaves down for ever is started again. A fault that waits for a condition
-// may end later, but lasts for at most kCalmTimeouts / 2 election timeouts.
+// Shortens a fault of the scenario so that it ends by `calm_from_ms`. The rest of the run should be
+// free of faults, so that the cluster can commit entries.
 void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   Trigger& trigger = *fault.mutable_trigger();
   int64_t length_ms = calm_from_ms - trigger.at_ms();
   if (trigger.has_when()) {
     const int64_t deadline_ms = trigger.has_deadline_ms() ? trigger.deadline_ms() : calm_from_ms;
     trigger.set_deadline_ms(std::max(trigger.from_ms(), std::min(deadline_ms, calm_from_ms)));
+    // A fault that waits for a condition has no fixed start, so it may end after `calm_from_ms`.
+    // Limit it to half of the calm period.
     length_ms = kCalmTimeouts / 2 * election_ms;
   }
+  // A fault without a duration must end too, such as a crash that leaves a node down for ever.
   if (!fault.has_duration_ms() || fault.duration_ms() > length_ms) fault.set_duration_ms(length_ms);
 }
 
@@ -191,6 +190,7 @@ void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
 Scenario vary(const Scenario& scenario, uint64_t seed) {
   VariationDrawer drawer(seed);
   const Params drawn = draw_params(seed);
+  // Do not copy the scenario's expected results, because the changes may lead to other results.
   Scenario variation;
   variation.set_name(scenario.name());
   *variation.mutable_params() = open_params(drawer, drawn, scenario);
@@ -212,9 +212,8 @@ Scenario vary(const Scenario& scenario, uint64_t seed) {
     if (calm_ms > 0) end_in_time(end_ms, variation.params().raft().election_timeout_ms(), fault);
     *variation.add_fault() = std::move(fault);
   }
-  // Turn leases off if clocks can jump. A leader with a lease trusts its clock and answers reads
-  // without asking the other nodes. After a clock jump, it could return old values, and the run
-  // would fail although there is no bug.
+  // Turn leases off if clocks can jump. A leader with a lease trusts its clock, so after a jump it
+  // could answer reads with old values. The run would then fail without any bug.
   const bool has_jumps = variation.params().faults().clock_jump() > 0 ||
                          std::any_of(variation.fault().begin(), variation.fault().end(),
                                      [](const Fault& each) { return each.kind() == CLOCK_JUMP; });

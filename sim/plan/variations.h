@@ -14,15 +14,12 @@
 
 namespace tally::sim {
 
-// Returns the texts of all files in scenarios/, sorted by file name. Some seeds base their run on
-// one of these texts, and a seed must give the same run on every computer. So the texts are
-// compiled into the program. CMakeLists.txt generates this function.
+// Returns the texts of all files in scenarios/, sorted by file name. CMakeLists.txt generates this
+// function with the texts built in, so that a seed gives the same variation on every computer.
 std::span<const std::string_view> scenario_texts();
 
-// Returns a copy of `scenario` with small random changes and additional random faults. All random
-// choices come from `seed`. The copy sets every simulation parameter, even those that `scenario`
-// omits. The copy has no expected results (`expect`), because the changes may lead to other
-// results.
+// Returns a copy of `scenario` with small random changes and additional random faults, all chosen
+// by `seed`. The copy sets every simulation parameter, and has no expected results (`expect`).
 // REQUIRES: make_run_spec() accepts `scenario`.
 Scenario vary(const Scenario& scenario, uint64_t seed);
 

@@ -140,11 +140,10 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   print_marks(report.mark(), capsule);
   const auto count = static_cast<uint64_t>(report.checkpoint_size());
   if (count == 0) return capsule;
-  // Checkpoints are hashes of the run so far, taken at regular intervals to compare runs. A long
-  // run has too many to save them all, so keep only every second one, or every fourth, and so on.
-  // Powers of two keep runs comparable: if one run keeps checkpoints 2, 4, 6, 8 and another keeps 4
-  // and 8, the first has every checkpoint of the second.
+  // A long run has too many checkpoints to save them all, so keep only every `stride`-th one.
   uint64_t stride = 1;
+  // Powers of two keep runs comparable: a run that keeps checkpoints 2, 4, 6, 8 has every
+  // checkpoint of a run that keeps 4 and 8.
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
   for (uint64_t i = stride; i <= count; i += stride) {
@@ -189,14 +188,14 @@ DigestTrail trail_of(const RunResult& result) {
 }
 
 Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
-  // Each run has stored a hash of its events at regular intervals. If one run did so every 64
-  // events and the other every 256, then both have a hash every 256 events. So compare the hashes
-  // at the longer interval. Skip this comparison unless the shorter interval divides the longer.
+  // Compare the checkpoints at the longer of the two intervals. If one run has a checkpoint every
+  // 64 events and the other every 256, both have one every 256 events.
   const uint64_t interval = std::max(a.interval, b.interval);
   const auto at = [interval](const DigestTrail& trail, uint64_t number) {
     return trail.checkpoints[number * (interval / trail.interval) - 1];
   };
   uint64_t comparable = 0;
+  // The checkpoints line up only if the shorter interval divides the longer one.
   if (a.interval > 0 && b.interval > 0 && interval % a.interval == 0 &&
       interval % b.interval == 0) {
     comparable = std::min(a.checkpoints.size() / (interval / a.interval),
@@ -226,11 +225,13 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Part
   parting = Parting{};
   if (capsule.has_digest()) parting = find_parting(trail_of(capsule), trail_of(result));
   if (fingerprint(capsule) == fingerprint(result)) return ReplayOutcome::kReproduced;
+  // The replay failed in another way, or it tested too little ("vacuous"), or the checker of the
+  // clients' answers gave up ("undecided").
   if (result.verdict != RunResult::Verdict::kOk) return ReplayOutcome::kDiverged;
+  // This is 0 if the recorded run had no faults. Any passing replay then counts as a fix.
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());
-  // The recorded run failed, but its replay has passed. This does not always mean that the bug is
-  // fixed. If the two runs already differed when the first fault was injected, then the replay has
-  // tested a different situation. (If there were no faults, any passing replay counts as a fix.)
+  // The replay passed, but the bug may not be fixed. If the two runs already differed when the
+  // first fault began, the replay has tested a different situation.
   const bool another_run = !parting.same && parting.first <= first_fault;
   return another_run ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
 }

@@ -1,10 +1,8 @@
-// Writes and reads capsules. A capsule is a text file that describes one failing run. It contains
-// everything that is needed to repeat the run: its parameters, its faults, and the nodes that the
-// simulator heals at the end.
+// Writes and reads capsules. A capsule is a text file with everything that is needed to repeat one
+// failing run: its parameters, its faults, and the nodes that the simulator heals at the end.
 //
-// A capsule also records how the run failed, and hashes of its events. judge_replay() compares a
-// repeated run with this record, to find out whether the same events and the same failure still
-// happen.
+// A capsule also records how the run failed, and hashes of its events. judge_replay() uses these to
+// check whether a repeated run has the same events and the same failure.
 #pragma once
 
 #include <cstdint>
@@ -20,16 +18,13 @@ namespace tally::sim {
 // and all older ones.
 inline constexpr int64_t kCapsuleVersion = 2;
 
-// Tells the two kinds of input files apart: returns true for a saved failing run (a capsule), and
-// false for a scenario file. Only the name of the first field is examined, so the rest of the text
-// may still contain errors.
+// Returns true for a capsule, and false for a scenario file. Only the name of the first field is
+// examined, so the text may still contain errors.
 bool looks_like_capsule(std::string_view text);
 
-// Parses the text of a saved failing run into `capsule`. Unknown fields are ignored. `name` is the
-// file name for error messages. If `places` is not null, it receives the line and column of every
-// field in capsule.scenario().
-//
-// Returns an empty string on success, and otherwise the first error as "name:line:column: reason".
+// Parses `text` into `capsule`, ignoring unknown fields. Returns an empty string on success, or the
+// first error as "name:line:column: reason", where `name` is the file name.
+// If `places` is not null, it receives the position of every field in capsule.scenario().
 std::string parse_capsule(std::string_view text, std::string_view name, Capsule& capsule,
                           TextPlaces* places = nullptr);
 
@@ -40,9 +35,8 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
 std::string capsule_text(const Capsule& capsule);
 
 // Returns a short text that identifies the failure, such as "election safety: two leaders in one
-// term". It names the check that failed and the rule that was broken. Two runs fail in the same way
-// if their fingerprints are equal. If no check failed, the text is the run's verdict, such as
-// "vacuous" for a run that has tested nothing.
+// term". Two runs fail in the same way if these texts are equal.
+// If no check failed, returns the run's verdict, such as "vacuous".
 std::string fingerprint(const Capsule& capsule);
 std::string fingerprint(const RunResult& result);
 
@@ -88,12 +82,8 @@ DigestTrail trail_of(const RunResult& result);
 enum class ReplayOutcome : uint8_t {
   kReproduced,  // the run fails with the same fingerprint, even if its digest differs
   kGone,        // the run is ok, and was identical to the recorded run until the first fault
-  // The replay does not show whether the recorded failure is fixed, for one of these reasons:
-  // - The replay succeeded, but it took another course than the recorded run before any fault
-  //   began. So it may never have reached the situation that failed.
-  // - The replay failed in another way.
-  // - The replay tested too little, for example because nothing was committed (verdict "vacuous").
-  // - The checker of the clients' answers gave up (verdict "undecided").
+  // The replay does not show whether the failure is fixed. It failed in another way, gave no clear
+  // verdict, or passed but already differed from the recorded run before the first fault.
   kDiverged,
 };
 // Compares `result`, which comes from repeating a failed run, with `capsule`, the saved record of

@@ -53,9 +53,8 @@ bool is_about_the_end(const std::string& oracle) {
   return oracle == "liveness" || oracle == "convergence" || oracle == "hang";
 }
 
-// Returns the text to search for in the trace to find this operation, such as "get c0". If
-// `any_delta` is true, the text leaves out the amount, and so matches all increments of the
-// counter. Use this to explain a wrong counter value, because any increment could be the cause.
+// Returns the text to search for in the trace to find this operation, such as "get c0". With
+// `any_delta`, the text matches every increment of the counter, whatever its amount.
 std::string request_words(const Operation& operation, bool any_delta) {
   if (operation.kind == Operation::Kind::kGet) return "get " + operation.counter;
   const std::string increment = "increment " + operation.counter + " by ";
@@ -68,19 +67,21 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
   std::vector<InvolvedRequest> involved = violation.requests;
   for (const size_t index : violation.operations) {
     const Operation& operation = result.history[index];
+    // "exactly-once" reports a wrong counter value, which any increment could have caused. So match
+    // all increments in that case.
     involved.push_back({client_of_lane(operation.client), operation.invoke_ns, operation.return_ns,
                         request_words(operation, violation.oracle == "exactly-once")});
   }
   return involved;
 }
 
-// A violation about a wrong answer to a client can name a log entry, for example a write that a
-// read has missed. This function finds the first node that committed that entry, and returns the
-// node's state at that moment. Returns null for other violations, or if the entry was never
-// committed.
+// Finds the first node that committed the log entry named in the violation, and returns that node's
+// state at that moment. Returns null if there is no such entry or commit.
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
   const LogIndex entry = result.violation->entry;
   const std::string& oracle = result.violation->oracle;
+  // Only violations about wrong answers to clients count here. They may name an entry, such as a
+  // write that a read has missed.
   if (entry == LogIndex(0) || (oracle != "witness" && oracle != "reads")) return nullptr;
   const std::vector<Story::NodeState>& states = story.node_states();
   const auto commit =
@@ -148,9 +149,8 @@ std::vector<Named> named_requests(const RunResult& result, const std::vector<Sto
     Named one{request.words, request.invoke_ns, INT64_MAX};
     if (result.violation->oracle != "exactly-once") {
       one.to_ns = request.return_ns.value_or(INT64_MAX);
-      // `one.words` is a search text such as "get c0", which may match several requests in the
-      // trace. To make it unique, find the trace line in which the client first sends this request.
-      // Append the rest of that line, which includes the session and the sequence number.
+      // A search text such as "get c0" may match several requests. Make it unique by adding the
+      // session and sequence number from the line in which the client first sends this request.
       const std::string client = fmt::format("client {}", request.client);
       for (const Story::Line& line : past) {
         const size_t at = line.text.find(one.words);
@@ -190,12 +190,9 @@ bool tells_end_of_leadership(const Story::Line& line) {
 }
 
 // Returns true if the line is important enough to be shown even if it lies long before the
-// violation. Such a line is about one of these:
-// - a fault,
-// - a change of leadership,
-// - the check of the nodes at the end of the run, or
-// - a request that is involved in the violation.
+// violation.
 bool is_landmark(const std::vector<Named>& named, const Story::Line& line) {
+  // "phase" lines describe the end of the run, when the simulator checks that the nodes recover.
   return line.who == "fault" || line.who == "phase" || tells_election(line) ||
          tells_end_of_leadership(line) || is_named(named, line);
 }
@@ -237,10 +234,10 @@ using Deeds = std::map<std::pair<std::string, std::string>, int>;
 // If a node does the same thing again and again, `explain` prints only this many lines about it.
 constexpr int kTold = 2;
 
-// A trace line has the form "cause -> action; action". Returns true if the line shows nothing new,
-// because the same node or client has already done each of these actions twice or more. Numbers are
-// ignored, so "votes for n2" and "votes for n3" count as the same action.
+// Returns true if the line's node or client has already done each of the line's actions kTold times
+// or more.
 bool is_repeat(const Story::Line& line, Deeds& deeds) {
+  // A trace line has the form "cause -> action; action".
   constexpr std::string_view kArrow = " -> ";
   std::string_view rest = line.text;
   const size_t arrow = rest.find(kArrow);
@@ -248,6 +245,7 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
   bool repeat = line.who != "fault";
   while (!rest.empty()) {
     const size_t end = std::min(rest.find("; "), rest.size());
+    // Ignore numbers, so that "votes for n2" and "votes for n3" count as the same action.
     if (++deeds[{line.who, shape_of(rest.substr(0, end))}] <= kTold) repeat = false;
     rest.remove_prefix(std::min(end + 2, rest.size()));
   }
@@ -258,8 +256,8 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
 // starts again after each fault or change of leadership.
 bool is_exact_repeat(const std::vector<Named>& named, const Story::Line& line, Deeds& deeds) {
   if (is_landmark({}, line)) deeds.clear();
-  // Count the lines about requests that made the run fail separately. Otherwise, such an important
-  // line could be hidden as a repeat of harmless lines with the same text.
+  // Lines about a request involved in the violation get their own count. Otherwise they could be
+  // hidden as repeats of harmless lines with the same text.
   return ++deeds[{is_named(named, line) ? "involved " + line.who : line.who, line.text}] > kTold;
 }
 
@@ -291,10 +289,7 @@ std::vector<Story::Line> without_repeats(const std::vector<Story::Line>& lines,
 }
 
 // Decides which of the first `end` trace lines to keep when an explanation must be shortened.
-// Element i of the result is true if line i is kept. The kept lines are:
-// - all lines about a request that is involved in the violation, and
-// - the last kLandmarksMax lines about faults, changes of leadership, or the final phase of the
-//   run, in which the nodes must recover.
+// Element i of the result is true if line i is kept.
 std::vector<bool> told_landmarks(const std::vector<Named>& named,
                                  const std::vector<Story::Line>& lines, size_t end) {
   constexpr size_t kLandmarksMax = 20;
@@ -302,15 +297,15 @@ std::vector<bool> told_landmarks(const std::vector<Named>& named,
   size_t count = 0;
   for (size_t i = end; i-- > 0;) {
     if (!is_landmark(named, lines[i])) continue;
+    // Keep every line about a request involved in the violation. Of the other important lines, keep
+    // only the last kLandmarksMax.
     told[i] = is_named(named, lines[i]) || ++count <= kLandmarksMax;
   }
   return told;
 }
 
-// Shortens `lines`. The result has three parts, in this order:
-// 1. Important early lines, such as faults and elections (see told_landmarks()).
-// 2. A line such as "... 12 lines in between", if any lines were left out.
-// 3. The last `line_count_max` lines.
+// Shortens `lines` to the last `line_count_max` lines and the important earlier ones. A placeholder
+// between these two parts says how many lines were left out.
 // REQUIRES: there are more than `line_count_max` lines.
 std::vector<Story::Line> last_lines(const std::vector<Named>& named,
                                     const std::vector<Story::Line>& lines, size_t line_count_max) {
@@ -378,14 +373,15 @@ std::string in_words(std::string reason, const History& history,
 }
 
 int64_t violation_ns(const RunResult& result, const Story& story) {
-  // The check named "witness" replays the log to verify the clients' answers. It runs only after
-  // the simulation has ended, so it does not show when things went wrong. For this check, return
-  // the time at which the offending log entry was committed.
+  // The "witness" check runs only after the simulation has ended, which says nothing about when
+  // things went wrong. So return the time at which the offending log entry was committed.
   const Story::NodeState* commit = commit_of_entry(result, story);
   if (commit != nullptr && result.violation->oracle == "witness") {
     return commit->at.time_since_epoch().count();
   }
+  // If clients got wrong answers, return the time at which the last involved request ended.
   const std::vector<InvolvedRequest> involved = involved_requests(result);
+  // A run stops at its first violation. So if no request is involved, return the end of the run.
   int64_t at_ns = involved.empty() ? result.sim_time.count() : 0;
   for (const InvolvedRequest& request : involved) {
     at_ns = std::max(at_ns, request.return_ns.value_or(request.invoke_ns));

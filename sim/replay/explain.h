@@ -20,10 +20,7 @@ namespace tally::sim {
 std::string_view promise_of(const std::string& oracle);
 
 // Returns the time at which the violation in `result` happened, in nanoseconds. This is usually the
-// end of the run, because a run stops at its first violation. But two kinds of violations happen
-// before they are detected:
-// - For wrong answers to clients, returns when the last request involved in the violation ended.
-// - For a wrong log entry, returns when the entry was first committed.
+// end of the run, but a wrong answer or log entry can occur before it is detected.
 // REQUIRES: `result` contains a violation, and `story` was recorded in the same run.
 int64_t violation_ns(const RunResult& result, const Story& story);
 
@@ -35,9 +32,8 @@ struct Outline {
   // The total number of trace lines about the events that led to the violation, including those
   // that were left out of `lines`. 0 if there was no violation.
   size_t past_count = 0;
-  // How many of the trace lines that led to the violation are worth showing. Lines from before the
-  // first fault do not count, unless they describe the last election before that fault or a request
-  // involved in the violation. 0 if there was no violation.
+  // How many of the `past_count` lines remain once the unimportant lines before the first fault are
+  // dropped (see from_first_fault() in explain.cpp). 0 if there was no violation.
   size_t relevant_count = 0;
 };
 
@@ -58,9 +54,9 @@ Outline outline_of(const RunResult& result, const Story& story, size_t line_coun
 std::string explain_text(const RunSpec& spec, const RunResult& result, const Story& story,
                          size_t line_count_max);
 
-// Makes `reason`, an error message of the linearizability checker, easier to read. Each operation
-// in the message is rewritten in the style of the trace, with the client's number and with times in
-// milliseconds. `culprits` lists the operations to rewrite, as positions in `history`.
+// Returns `reason`, an error message of the linearizability checker, with its operations rewritten
+// in the more readable style of the trace. `culprits` lists these operations, as positions in
+// `history`.
 std::string in_words(std::string reason, const History& history,
                      const std::vector<size_t>& culprits);
 

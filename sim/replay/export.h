@@ -1,9 +1,7 @@
-// Exports a recorded run in formats that other programs can read. docs/interfaces.md says which
-// programs these are, and describes the formats.
+// Exports a recorded run in formats that other programs can read. docs/interfaces.md describes the
+// programs and the formats.
 //
-// The functions take a run's description (`spec`), its outcome (`result`) and its recorded events
-// (`story`).
-// REQUIRES for all functions: the arguments belong to the same run.
+// REQUIRES for all functions: `spec`, `result` and `story` belong to the same run.
 #pragma once
 
 #include <string>

@@ -45,22 +45,21 @@ VectorClock clock_at(const ClockHistory& history, VirtualTime at) {
   return next == history.begin() ? VectorClock() : std::prev(next)->second;
 }
 
-// Returns the vector clock that the caller should update for an event at the time `at`. This is the
-// last entry of `history`. If the last entry is from before `at`, it must stay unchanged, so the
-// function first appends a copy of it with the time `at`.
+// Returns the vector clock that the caller should update for an event at the time `at`.
 VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
   if (history.empty()) return history[at];
   const auto newest = std::prev(history.end());
   if (newest->first >= at) return newest->second;
+  // The last entry describes an earlier time and must stay unchanged, so append a copy.
   return history.emplace_hint(history.end(), at, newest->second)->second;
 }
 
-// Returns the names of the nodes or the client that a trace line is about. If the line reports the
-// start of a fault, returns all nodes on which the fault acts. Returns an empty list for a line
-// about the run as a whole.
+// Returns the names of the nodes or the client that a trace line is about. The list is empty for a
+// line about the run as a whole.
 std::vector<std::string> processes_of(const Story::Line& line, const Story& story) {
   if (is_endpoint(line.who)) return {one_word(line.who)};
   std::vector<std::string> processes;
+  // A line that reports the start of a fault is about all nodes on which the fault acts.
   for (const Story::FaultSpan& fault : story.faults()) {
     if (fault.begin != line.at || fault.text != line.text) continue;
     for (const uint32_t host : fault.targets) processes.push_back(fmt::format("n{}", host + 1));

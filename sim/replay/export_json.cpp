@@ -76,14 +76,11 @@ std::string violation_json(const RunResult& result, const Story& story) {
 
 // Creates a trace in the Trace Event Format of Chrome, which the trace viewer Perfetto can show:
 // https://docs.google.com/document/d/1CvAClvFfyA5R-PhYUmn5OOQtYMH4h6I0nSsKchNAySU
-//
-// The format was made for the processes and threads of an operating system. Here, each node and
-// each client is written as a process. Each row that the viewer should show for it is written as a
-// thread.
 class ChromeTrace {
  public:
   ChromeTrace(const RunSpec& spec, const RunResult& result, const Story& story)
       : params_(spec.params), result_(result), story_(story) {
+    // The format was made for an operating system, so each node and client is written as a process.
     add_process(kWholeRun, "faults and phases");
     for (uint32_t node = 1; node <= static_cast<uint32_t>(spec.params.nodes()); ++node) {
       add_process(node, endpoint_text(Endpoint(node)));
@@ -116,7 +113,7 @@ class ChromeTrace {
   // kWholeRun.
   static constexpr uint32_t kWholeRun = 99;
   static constexpr uint32_t kFirstClientProcess = 100;
-  // The rows that Perfetto can show for a process.
+  // The rows that Perfetto can show for a process. Each row is written as a thread.
   enum Row : uint32_t { kRole = 1, kEvents = 2, kLocalReads = 3, kFirstLane = 10 };
 
   // Formats nanoseconds as microseconds, the unit of Chrome's Trace Event Format. For example, 1500

@@ -55,17 +55,14 @@ namespace {
 // Roughly the maximum number of lines in the page's summary of what led to a violation.
 constexpr size_t kOutlineCountMax = 80;
 
-// The HTML report of a run shows at most this many events, because browsers become slow with
-// millions of events. For a longer run, it shows the events around the violation, most of them
-// before it. If there is no violation, it shows the end of the run.
+// The HTML report shows at most this many events, because browsers become slow with millions of
+// events.
 constexpr uint64_t kEventCountMax = 200'000;
 
 int64_t us_of(VirtualTime at) { return at.time_since_epoch().count() / 1000; }
 
-// Compresses the texts of a page. Many texts differ only in their numbers, such as "vote granted:
-// term 1" and "vote granted: term 2". So the class stores their common pattern once, with a
-// placeholder for each number. A text is then written as the index of its pattern, followed by its
-// numbers.
+// Compresses the texts of a page. Many texts differ only in their numbers, such as "term 1" and
+// "term 2", so this class stores their common pattern only once.
 class Texts {
  public:
   // Appends `text` to `row` in compressed form. For example, "term 7" is split into the pattern
@@ -218,9 +215,11 @@ class Report {
   // Chooses which events of the run appear in the HTML report. The report has room for at most
   // kEventCountMax consecutive events.
   void choose_events() {
+    // If there is no violation, show the end of the run.
     last_event_ = result_.event_count;
     if (result_.event_count <= kEventCountMax) return;
     if (result_.violation) {
+      // Show the events around the violation, most of them before it.
       const VirtualTime at{Duration(violation_ns(result_, story_))};
       const auto next = std::upper_bound(
           lines_.begin(), lines_.end(), at,
@@ -241,12 +240,12 @@ class Report {
     return rows;
   }
 
-  // Returns the node states to show in the HTML report. If the report begins in the middle of the
-  // run, the result also includes the state that each node had at that point. Otherwise the report
-  // could show nothing about a node until the node's state changes.
+  // Returns the node states to show in the HTML report.
   template <class State>
   std::vector<State> drawn_states(const std::vector<State>& all) const {
     std::vector<State> states;
+    // The report may begin in the middle of the run, so include each node's state at that point.
+    // Otherwise the report would show nothing about a node until its state changes.
     for (uint32_t host = 0; host < spec_.params.nodes(); ++host) {
       std::optional<State> before;
       for (const State& state : all) {
@@ -353,11 +352,11 @@ class Report {
     });
   }
 
-  // Returns the beginning of a label such as "client 2's query", which says who sent an operation.
-  // The result is "client 2's", or "n1's local" for a client inside the process of node n1. `lane`
-  // is the sender's number in the recorded history.
+  // Returns who sent an operation, as the start of a label such as "client 2's query". `lane` is
+  // the sender's number in the recorded history.
   std::string owner_of(uint64_t lane) const {
     const std::optional<NodeId> node = node_of_local_lane(lane, spec_.params);
+    // A local client runs inside the process of a node.
     if (node) return fmt::format("n{}'s local", node->value());
     return fmt::format("client {}'s", client_of_lane(lane));
   }
@@ -406,6 +405,7 @@ std::string report_html(const RunSpec& spec, const RunResult& result, const Stor
   if (is_debugger) {
     append_data("play", debugger, page);
     page += fmt::format("<style>\n{}</style>\n", page_file("play.css"));
+    // play.js adds the controls for changing the run.
     scripts.insert(scripts.end(), {"play.js", "play_odds.js", "play_tour.js"});
   }
   for (const std::string_view script : scripts) {

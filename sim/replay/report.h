@@ -14,11 +14,11 @@
 
 namespace tally::sim {
 
-// Returns an HTML page that shows a run. `title` is the name of the run, and `replay` is the
-// command that repeats the run. The function escapes both texts, so they may contain any bytes.
-//
-// `debugger` is empty for an ordinary report. Otherwise it holds JSON data from the interactive
-// debugger (tools/tallysim/play.h), and sim/page/play.js adds controls for changing the run.
+// Returns an HTML page that shows a run.
+// - `title` is the name of the run, and `replay` is the command that repeats it. Both are escaped,
+//   so they may contain any bytes.
+// - `debugger` is JSON data from the interactive debugger (tools/tallysim/play.h), or empty for an
+//   ordinary report.
 // REQUIRES: `spec`, `result` and `story` all belong to the same run.
 std::string report_html(const RunSpec& spec, const RunResult& result, const Story& story,
                         std::string_view title, std::string_view replay,

@@ -28,65 +28,51 @@ using ProtoMessage = google::protobuf::Message;
 // more, it is stopped and discarded.
 constexpr int64_t kEventFactorMax = 4;
 constexpr int64_t kEventSlack = 20'000;
-// How many other seeds to try if the failure disappears after the failing run was made smaller.
-// Some changes, such as removing a node, alter all later random choices. The failure may then
-// disappear merely by chance, and come back with another seed.
+// How many other seeds to try when a change makes the failure disappear. Some changes alter all
+// later random choices, so the failure may have disappeared merely by chance.
 constexpr uint64_t kOtherSeeds = 24;
-// One way to simplify a failing run is to repeat it with a smaller cluster. The failure may then
-// disappear merely by chance, so up to this many other seeds are tried to bring it back. This limit
-// is for runs that are already small. They take little time, so it is higher than kOtherSeeds.
+// How many other seeds to try after removing nodes from a run that is already small. Such runs are
+// quick, so this is higher than kOtherSeeds.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
-// When a failing run is simplified, it may stop failing by pure chance. The simplified run is then
-// retried with other seeds. Short runs are cheap, so they get more retries: the number of retries
-// is kEventsForSeeds divided by the number of events in the run, but at least kOtherSeeds and at
-// most kOtherSeedsMax.
+// Short runs are cheap, so they can be retried with more seeds. seeds_worth_trying() allows about
+// this many events for all retries together, but never fewer than kOtherSeeds retries.
 constexpr int64_t kEventsForSeeds = 200'000;
+// Even the shortest run is retried with at most this many seeds.
 constexpr uint64_t kOtherSeedsMax = 80;
-// One way to simplify a failing run is to remove clients. This changes all random choices, so the
-// simpler run may miss the bug merely by chance. Up to this many other seeds are then tried, in the
-// hope that one of them hits the bug again.
+// How many other seeds to try after removing clients. The removal changes all random choices, so
+// the run may miss the bug merely by chance.
 constexpr uint64_t kSeedsForClients = 4;
-// To simplify a failing random run, the code first looks for a shorter random run that fails in the
-// same way. It tries three run lengths: 15, 30 and 60 times the election timeout. For each length,
-// it gives up after kSmallerRunSeedsMax seeds, or after simulating kEventsForSmallerRun events in
-// total.
+// Shrinking first looks for a shorter random run that fails in the same way. These are the run
+// lengths that it tries, in election timeouts.
 constexpr int64_t kSmallerRunTimeouts[] = {15, 30, 60};
+// The search gives up on a run length after this many seeds, or this many events in total.
 constexpr uint64_t kSmallerRunSeedsMax = 1000;
 constexpr int64_t kEventsForSmallerRun = 800'000;
-// To simplify a failing run, the code first looks for a short random run that fails in the same
-// way. Each run that it tries has about this many operations and faults.
+// Each of these shorter runs has about this many operations and faults.
 constexpr int64_t kSmallerRunOperations = 20;
 constexpr int64_t kSmallerRunFaults = 4;
 // If a run has at least this many operations, shrinking tries to remove most of them at once.
 constexpr size_t kManyOperations = 8;
-// lower_indexes() simplifies a failing run by removing commands, and adjusting the log indexes that
-// later requests mention. It is slow, because it repeats the run once for each number that might be
-// a log index. So it is skipped if the run has more than this many operations.
+// lower_indexes() is skipped if the run has more operations than this. That step is slow, because
+// it repeats the run for each number that might be a log index.
 constexpr size_t kOperationsForIndexesMax = 64;
-// While a failing run is being simplified, time is divided into intervals of this many milliseconds
-// (the parameter steady_ms). Within one interval, all messages on a network link get the same
-// random delay. Without this, removing one message would change the delays of all later ones.
-//
-// The interval must be much shorter than every timeout. Otherwise, a message could time out, be
-// resent within the same interval, and get the same long delay again.
+// How long a network link keeps the same delay (see steady_delays()). This must be much shorter
+// than every timeout, or a message that timed out could be resent with the same long delay.
 constexpr int64_t kSteadyMs = 1;
 constexpr int kSteadyTriesMax = 3;
-// The last steps in simplifying a failing run are slow, because they repeat the run for each small
-// change. So they are skipped if the run's schedule of faults, operations and other events is still
-// too long. This is the limit on its length, with simultaneous events counted as one.
+// The last steps of shrinking are slow. They are skipped if the run's faults, operations and other
+// events are scheduled at more than this many different times.
 constexpr size_t kTimesMax = 40;
-// To simplify a run that hangs, the code tries many smaller versions of it. A version that is still
-// running after this many events is stopped, and counts as a hang. A normal run has only about a
-// tenth as many events.
+// While a hanging run is being shrunk, a trial run counts as hanging after this many events. A
+// normal run has only about a tenth as many.
 constexpr int64_t kHangEvents = 200'000;
 // A run counts as short if it has at most this many operations and faults.
 constexpr size_t kShortOperationsMax = 20;
 constexpr size_t kShortFaultsMax = 10;
-// A failing run may still be long after everything possible was removed from it. The code then
-// searches for a different, short run that fails in the same way. One search may simulate
-// kEventsForRestaging events. Starting a run takes time, too, so each run counts as kEventsPerStart
-// additional events.
+// If a failing run is still long after everything possible was removed, shrinking searches for a
+// different, short run with the same failure. One search may simulate this many events.
 constexpr int64_t kEventsForRestaging = 5'000'000;
+// Starting a run takes time, too, so each run in that search counts as this many extra events.
 constexpr int64_t kEventsPerStart = 2000;
 constexpr int kRoundsMax = 8;
 constexpr int kCoarseRounds = 2;  // the first rounds only remove large parts of lists
@@ -165,18 +151,16 @@ class Shrinker {
 
   std::string best_text() const { return scenario_text(spelled_out(best_)); }
 
-  // Runs `candidate`, a smaller variant of the failing run, and returns its report. Reports are
-  // cached, so no candidate is run twice. Returns null if the candidate is invalid, or if the time
-  // for shrinking is up.
-  //
-  // The candidate may have unset fields, such as the ids of its faults. The output parameter
-  // `completed` receives a copy with these fields filled in.
+  // Runs `candidate`, a smaller variant of the failing run, and returns its report. Returns null if
+  // the candidate is invalid, or if the time for shrinking is up.
+  // `completed` receives the candidate with its unset fields, such as fault ids, filled in.
   const SeedReport* outcome(const RunSpec& candidate, RunSpec& completed) {
     const Scenario scenario = spelled_out(candidate);
     if (!make_run_spec(scenario, candidate.seed, {}, completed).empty()) return nullptr;
     const std::string bytes = scenario.SerializeAsString();
     const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
     const std::pair<uint64_t, uint64_t> key(hash.high64, hash.low64);
+    // Reports are cached, so that no candidate is run twice.
     const auto known = tried_.find(key);
     if (known != tried_.end()) return &known->second;
     if (hooks_.out_of_time()) {
@@ -192,9 +176,8 @@ class Shrinker {
     hooks_.progress(step_, best_, run_count_);
     SeedReport report = hooks_.run(limited);
     event_count_ += report.events();
-    // The report is about to be cached, so drop its large fields, which are no longer needed. A
-    // large cache would slow down fork(), which this process calls often: the simulations run in
-    // child processes, and each failing run needs a new child.
+    // Drop the report's large, unneeded fields before caching it. A large cache would slow down
+    // fork(), and each failing run needs a new child process.
     report.clear_record();
     report.clear_notes();
     report.clear_checkpoint();
@@ -212,9 +195,8 @@ class Shrinker {
     return true;
   }
 
-  // Looks for a seed with which `candidate` fails in the same way as the original run. Tries the
-  // candidate's own seed, and then 1, 2, 3 and so on up to `seeds`. The first matching run becomes
-  // the smallest failing run so far (best_), and the function returns true.
+  // Like accept(), but if `candidate` is not accepted with its own seed, also tries the seeds from
+  // 1 to `seeds`.
   bool accept_with_any_seed(const RunSpec& candidate, uint64_t seeds) {
     if (accept(candidate)) return true;
     for (uint64_t other = 1; other <= seeds && !gave_up_; ++other) {
@@ -256,13 +238,11 @@ class Shrinker {
 
   // Tries to replace the failing run with a much shorter random run that has the same failure.
   // Returns false if it finds none.
-  //
-  // If a bug shows in a long run, trying a few hundred short runs usually reveals it too. This is
-  // much faster than removing hundreds of operations from the long run, because each removal can
-  // change everything that follows.
   bool find_smaller_run() {
     step_ = "smaller run";
     if (!is_random()) return false;
+    // A few hundred short runs usually reveal the same bug. Removing hundreds of operations from
+    // the long run would be much slower, because each removal can change everything that follows.
     for (const int64_t timeouts : kSmallerRunTimeouts) {
       RunSpec smaller = best_;
       Params& params = smaller.params;
@@ -294,13 +274,12 @@ class Shrinker {
 
   // ---- Turning a random run into a fixed script of what happened in it
 
-  // Turns the run into a fixed script, using the `record` of what happened in it:
-  // - Faults that waited for a condition get fixed start times.
-  // - Clients get a list of operations instead of choosing them at random.
-  // Each change is kept only if the run still fails in the same way.
+  // Turns the run into a fixed script, using the `record` of what happened in it. Each change is
+  // kept only if the run still fails in the same way.
   void make_data(const RunRecord& record) {
     step_ = "data";
     const auto begun_count = static_cast<size_t>(record.begun_ns_size());
+    // Give a fixed start time to each fault that waited for a condition.
     for (size_t position = 0; position < std::min(begun_count, best_.plan.size()); ++position) {
       if (!best_.plan[position].trigger().has_when()) continue;
       const int64_t begun_ns = record.begun_ns(static_cast<int>(position));
@@ -320,6 +299,7 @@ class Shrinker {
       keep_within(spec, 0, end_ms);
       spec.params.set_duration_ms(end_ms);
     });
+    // Give the clients a list of operations, so that they no longer choose at random.
     if (best_.operations.empty() && !record.operation().empty()) {
       accept_change([&](RunSpec& spec) {
         spec.operations.assign(record.operation().begin(), record.operation().end());
@@ -327,14 +307,14 @@ class Shrinker {
     }
   }
 
-  // Tries to switch off random network errors, such as lost messages. If the failure disappears
-  // without them, the function records which errors occur in the run, and scripts exactly those
-  // errors. Later steps can then remove them from the script one by one.
+  // Tries to switch off random network errors, such as lost messages.
   void silence_noise() {
     step_ = "noise";
     if (is_silent(best_.params.network())) return;
     const auto silent = [](RunSpec& spec) { silence(*spec.params.mutable_network()); };
     if (accept_change(silent) || hooks_.out_of_time()) return;
+    // The failure disappears without the errors, so script exactly those that occur in the run.
+    // Later steps can then remove them one by one.
     const RunRecord record = recorded();
     accept_change([&](RunSpec& spec) {
       silent(spec);
@@ -342,25 +322,23 @@ class Shrinker {
     });
   }
 
-  // Tries to keep each network link's delay constant for a while (the parameter steady_ms).
-  // Normally, each message draws its own random delay. Removing even an irrelevant operation then
-  // changes all later delays, which can hide the failure. Constant delays make this less likely.
-  //
-  // Switching to constant delays may itself hide the failure, so the function tries other seeds.
+  // Tries to keep each network link's delay constant for kSteadyMs at a time. Otherwise, removing
+  // even an irrelevant operation changes the delays of all later messages, which can hide the
+  // failure.
   void steady_delays() {
     step_ = "steady delays";
     if (best_.params.steady_ms() > 0 || steady_tries_ == kSteadyTriesMax) return;
     ++steady_tries_;
     RunSpec steady = best_;
     steady.params.set_steady_ms(kSteadyMs);
+    // The switch to constant delays may itself hide the failure, so try other seeds, too.
     accept_with_any_seed(steady, seeds_worth_trying());
   }
 
-  // Cuts as much as possible off both ends of the run, while keeping the failure. One binary search
-  // finds the earliest time at which the run can end. A second one finds the latest time before
-  // which all faults and operations can be removed.
+  // Cuts as much as possible off both ends of the run, while keeping the failure.
   void cut_ends() {
     step_ = "cut";
+    // Binary search for the earliest time at which the run can end.
     int64_t too_early_ms = 0;
     while (best_.params.duration_ms() - too_early_ms > best_.params.raft().election_timeout_ms()) {
       const int64_t end_ms = (best_.params.duration_ms() + too_early_ms) / 2;
@@ -370,6 +348,7 @@ class Shrinker {
       });
       if (!cut) too_early_ms = end_ms;
     }
+    // Binary search for the latest time before which all faults and operations can be removed.
     int64_t begin_ms = 0;
     int64_t too_late_ms = best_.params.duration_ms();
     while (too_late_ms - begin_ms > best_.params.raft().election_timeout_ms()) {
@@ -425,9 +404,8 @@ class Shrinker {
     return true;
   }
 
-  // Returns a copy of the run that has only the nodes in `kept`. These nodes are renumbered from 1:
-  // nodes 2 and 5 become 1 and 2. The copy leaves out faults and network errors that depend on a
-  // removed node, such as a crash of that node.
+  // Returns a copy of the run that has only the nodes in `kept`, renumbered from 1. Faults and
+  // network errors that depend on a removed node are left out.
   // REQUIRES: `kept` is sorted.
   static RunSpec on_nodes(const RunSpec& spec, const std::vector<int64_t>& kept) {
     const auto renumber = [&](int64_t node) {
@@ -468,9 +446,8 @@ class Shrinker {
     return smaller;
   }
 
-  // Chooses which `count` nodes to keep when the failing run is repeated with a smaller cluster.
-  // Picks the nodes that injected faults (such as crashes) hit most often, because these nodes are
-  // the most likely to matter. Ties are broken in favour of smaller node numbers.
+  // Chooses `count` nodes to keep in a smaller cluster. Picks those that faults hit most often,
+  // because they are the most likely to matter.
   std::vector<int64_t> most_named(size_t count) const {
     std::map<int64_t, int64_t> named;
     for (const Fault& fault : best_.plan) {
@@ -482,6 +459,7 @@ class Shrinker {
     for (int64_t node = 1; node <= best_.params.nodes(); ++node) {
       order.emplace_back(-named[node], node);
     }
+    // Among nodes that were hit equally often, smaller node numbers come first.
     std::sort(order.begin(), order.end());
     std::vector<int64_t> kept;
     for (size_t i = 0; i < count; ++i) kept.push_back(order[i].second);
@@ -548,9 +526,9 @@ class Shrinker {
     return false;
   }
 
-  // Checks whether the run still fails with the smallest possible log files and very frequent
-  // snapshots. Some failures happen only after a snapshot has replaced a part of the log. With
-  // these settings, fewer operations are needed to cause such a snapshot.
+  // Tries the smallest possible log files and very frequent snapshots. Some failures happen only
+  // after a snapshot has replaced part of the log, and these settings get there with fewer
+  // operations.
   void small_log() {
     if (best_.operations.size() < kManyOperations) return;
     step_ = "small log";
@@ -561,34 +539,31 @@ class Shrinker {
     accept_with_any_seed(small, kOtherSeeds);
   }
 
-  // Tries to lower two limits to 1: the number of log entries in one AppendRequest, and the number
-  // of stored idempotency keys. Some failures happen only when one of these limits is reached. With
-  // a lower limit, a shorter run can reproduce the failure.
+  // Tries to lower two limits to 1. Some failures happen only when a limit is reached. With a lower
+  // limit, a shorter run is enough.
   void low_limits() {
     if (best_.operations.size() < kManyOperations) return;
     step_ = "low limits";
+    // The number of log entries in one AppendRequest.
     accept_change([](RunSpec& spec) { spec.params.mutable_raft()->set_append_entries(1); });
+    // The number of stored idempotency keys.
     accept_change([](RunSpec& spec) { spec.params.mutable_workload()->set_keys_max(1); });
   }
 
   // Tries to give the clients a fixed list of operations, if they still choose them at random.
-  // Later steps can then shorten the run by removing operations from the list.
-  //
-  // A fixed list changes the timing a little, which can hide the bug. So the first attempt, in
-  // make_data(), may have failed. This function tries again with the smaller run, and also with
-  // other seeds.
+  // Later steps can then remove operations from the list.
   void list_operations() {
     if (!best_.operations.empty() || best_.params.workload().clients() == 0) return;
     step_ = "operations";
     const RunRecord record = recorded();
     RunSpec listed = best_;
     listed.operations.assign(record.operation().begin(), record.operation().end());
+    // A fixed list changes the timing a little, which can hide the bug. This may be why the first
+    // attempt, in make_data(), failed. So try other seeds, too.
     accept_with_any_seed(listed, seeds_worth_trying());
   }
 
-  // Tries to remove commands from a run in which a fault waits for a log entry to be committed. If
-  // the fault waits for entry 60 and ten commands are removed, the log may never reach entry 60. So
-  // this function also changes the fault to wait for entry 50.
+  // Tries to remove commands from a run in which a fault waits for a log entry to be committed.
   void lower_awaited_commits() {
     step_ = "log indexes";
     for (size_t position = 0; position < best_.plan.size(); ++position) {
@@ -597,6 +572,8 @@ class Shrinker {
       std::vector<ClientOperation> operations = best_.operations;
       const int64_t commands = count_commands(operations);
       reduce_list(operations, [&](const std::vector<ClientOperation>& fewer) {
+        // If the fault waits for entry 60 and ten commands are removed, the log may never reach
+        // that entry. So make the fault wait for entry 50.
         const int64_t lowered = index - (commands - count_commands(fewer));
         return lowered > 0 && !fewer.empty() && accept_change([&](RunSpec& spec) {
                  spec.operations = fewer;
@@ -631,12 +608,8 @@ class Shrinker {
     }
   }
 
-  // Removes as many operations as possible before the one at `position`. Returns false if none
-  // could be removed.
-  //
-  // The operation at `position` mentions a log index, `index`. Each removed write moves all later
-  // log entries down by one, so the function lowers the index to match. For example, if two writes
-  // are removed, index 10 becomes 8.
+  // Removes as many operations as possible before the one at `position`, whose request contains the
+  // log index `index`. Returns false if none could be removed.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -647,6 +620,8 @@ class Shrinker {
       return removed < index.value && accept_change([&](RunSpec& spec) {
                spec.operations = fewer;
                spec.operations.insert(spec.operations.end(), later.begin(), later.end());
+               // Each removed command moves all later log entries down by one, so lower the index
+               // to match.
                add_to_number(spec.operations[fewer.size()], index, -removed);
              });
     });
@@ -747,11 +722,7 @@ class Shrinker {
         thoroughness);
   }
 
-  // Tries to reproduce the failure with fewer clients. The function first tries giving all
-  // operations to a single client, which executes them one at a time. If the failure then
-  // disappears, the function tries two less drastic changes instead:
-  // - Remove the clients that have no operations.
-  // - Let each client execute only one operation at a time.
+  // Tries to reproduce the failure with fewer clients.
   void fewer_clients() {
     step_ = "clients";
     const auto& workload = best_.params.workload();
@@ -763,6 +734,7 @@ class Shrinker {
       return;
     }
     if (workload.clients() == 1 && workload.pipeline() == 1) return;
+    // First, give all operations to a single client, which executes them one at a time.
     RunSpec one = best_;
     std::stable_sort(one.operations.begin(), one.operations.end(),
                      [](const auto& a, const auto& b) { return a.at_us() < b.at_us(); });
@@ -778,6 +750,8 @@ class Shrinker {
     one.params.mutable_workload()->set_clients(1);
     one.params.mutable_workload()->set_pipeline(1);
     if (accept(one)) return;
+    // The failure disappeared with a single client. Remove only the clients that have no
+    // operations.
     RunSpec fewer = best_;
     for (ClientOperation& operation : fewer.operations) {
       operation.set_client(std::distance(used.begin(), used.find(operation.client())));
@@ -791,6 +765,7 @@ class Shrinker {
     }
     fewer.params.mutable_workload()->set_clients(count_of(used.size()));
     accept_with_any_seed(fewer, kSeedsForClients);
+    // Also try to let each client execute only one operation at a time.
     accept_change([](RunSpec& spec) {
       for (ClientOperation& operation : spec.operations) operation.clear_lane();
       spec.params.mutable_workload()->set_pipeline(1);
@@ -801,26 +776,22 @@ class Shrinker {
 
   void calm_parameters() {
     step_ = "parameters";
+    // The default values that will replace the run's parameters.
     Params calm = calm_params_for(best_.params);
-    // `calm` holds the default values that will replace the run's parameters. The clients'
-    // operations depend on four parameters, so copy those from the run unchanged:
-    // - `clients` and `pipeline` (the number of parallel requests per client), because the
-    //   operations are already distributed according to these numbers.
-    // - `map` and `records`, because they select the state machine for which the operations were
-    //   written.
     const auto& workload = best_.params.workload();
+    // Keep the number of clients and of parallel requests per client, because the operations are
+    // already distributed according to these numbers.
     calm.mutable_workload()->set_clients(workload.clients());
     calm.mutable_workload()->set_pipeline(workload.pipeline());
+    // Keep the state machine for which the operations were written.
     calm.mutable_workload()->set_map(workload.map());
     calm.mutable_workload()->set_records(workload.records());
-    // First, try to reset almost all parameters to their defaults in one step. Only a few keep
-    // their values, such as the numbers of nodes and clients.
-    //
-    // The reset may change the election timeout, so scale all times in the run to match. For
-    // example, if the timeout doubles, each fault must last twice as long.
+    // First, try to reset almost all parameters to their defaults in one step.
     RunSpec candidate = best_;
     const int64_t from = best_.params.raft().election_timeout_ms();
     const int64_t to = calm.raft().election_timeout_ms();
+    // The reset may change the election timeout, so scale all times to match. If the timeout
+    // doubles, each fault must last twice as long.
     scale_times(candidate, to, from);
     const int64_t duration_ms = candidate.params.duration_ms();
     candidate.params = calm;
@@ -833,9 +804,8 @@ class Shrinker {
     // that hangs continues until this limit, so the higher default limit would waste time.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
-    // With its parameters reset to their defaults, the run may no longer fail. Another seed may
-    // bring the failure back, so try other seeds, too. If this has already been in vain twice
-    // (calm_tries_), other seeds are unlikely to help, so skip them.
+    // The reset may hide the failure, so try other seeds, too. After two unsuccessful attempts,
+    // other seeds are unlikely to help, so skip them.
     if (accept_with_any_seed(candidate, calm_tries_ < 2 ? kOtherSeeds : 0)) return;
     ++calm_tries_;
     // Resetting all parameters at once went too far: the run no longer fails. So try to reset one
@@ -847,10 +817,8 @@ class Shrinker {
     }
   }
 
-  // Simplifies the failing run by resetting one group of parameters, such as those of the network,
-  // to their defaults. `calm` holds the default values. If the run no longer fails with the whole
-  // group reset, the function resets one parameter at a time instead. It keeps a change only if the
-  // run still fails.
+  // Tries to reset one group of parameters, such as those of the network, to the defaults in
+  // `calm`.
   void calm_group(const Params& calm, const FieldDescriptor& group) {
     const auto& reflection = *calm.GetReflection();
     const ProtoMessage& values = reflection.GetMessage(calm, &group);
@@ -869,6 +837,7 @@ class Shrinker {
       for (int i = 0; i < fields->field_count(); ++i) set_field(spec, *fields->field(i));
     });
     if (whole) return;
+    // The failure disappears when the whole group is reset, so try one parameter at a time.
     for (int i = 0; i < fields->field_count(); ++i) {
       accept_change([&](RunSpec& spec) { set_field(spec, *fields->field(i)); });
     }
@@ -893,14 +862,14 @@ class Shrinker {
     }
   }
 
-  // Tries two simplifications of the failing run:
-  // - Drop the explicit list of nodes that the simulator restores at the end of the run. The seed
-  //   then chooses these nodes, and the run's description gets shorter.
-  // - Make the run end earlier.
+  // Tries to shorten the run and its description.
   void shorter() {
     step_ = "healed nodes";
+    // Let the seed choose which nodes the simulator heals at the end, so that the description need
+    // not list them.
     accept_change([](RunSpec& spec) { spec.healed = draw_healed(spec.seed, spec.params); });
     step_ = "duration";
+    // Make the run end earlier.
     const std::vector<int64_t> points = time_points(best_);
     const int64_t least_ms = points.empty() ? 1 : points.back() + 1;
     for (const int64_t part : {0, 1, 2, 4, 8}) {
@@ -911,23 +880,20 @@ class Shrinker {
     }
   }
 
-  // Tries to make each fault simpler to describe, in these ways:
-  // - Let a partition cut off only nodes, and not the clients as well.
-  // - Apply a network fault to all links of a node, instead of listing particular links.
-  // - Let the fault act on fewer nodes.
-  // - Replace a partition that comes and goes (FLAP) with a single unbroken one.
+  // Tries to make each fault simpler to describe.
   void simpler_faults() {
     step_ = "targets";
     for (size_t position = 0; position < best_.plan.size(); ++position) {
+      // Try to let a partition cut off only nodes, and not the clients as well.
       if (best_.plan[position].clients()) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_clients(); });
       }
-      // Try to drop the fault's list of peers. For example, "cut n1 off from n2 and n3" becomes the
-      // simpler "cut n1 off from everyone". Do not try this for a fault that disturbs selected
-      // messages (MESSAGES), because it would then disturb more of them.
+      // Leave a MESSAGES fault alone: without its list of peers, it would disturb more messages.
       if (best_.plan[position].kind() != MESSAGES) {
+        // Try to turn "cut n1 off from n2 and n3" into the simpler "cut n1 off from everyone".
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_peer(); });
       }
+      // Try to let the fault act on fewer nodes.
       for (int i = best_.plan[position].target_size() - 1; i >= 0; --i) {
         if (best_.plan[position].target_size() < 2) break;
         accept_change(
@@ -977,14 +943,12 @@ class Shrinker {
     return !gave_up_;
   }
 
-  // Checks that the smallest failing run (best_) really hangs. To save time, run() lowered the
-  // number of events after which a run counts as hanging. A run that is merely long could exceed
-  // this lower limit, too. So this function repeats the run with the original limit, `budget`.
-  //
-  // Returns an empty string if the run still hangs. Returns a warning if it does not, or if no time
-  // is left for the check.
+  // Checks that the smallest failing run really hangs. Returns an empty string if it does, and a
+  // warning if it does not or if the time for shrinking is up.
   std::string confirm_hang(int64_t budget) {
     step_ = "budget";
+    // To save time, run() lowered the number of events after which a run counts as hanging. A run
+    // that is merely long could exceed that limit too, so restore the original limit.
     if (accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(budget); })) return {};
     return fmt::format(
         "This run needs more than {} events, but it may not really hang. To find out, run it with "

@@ -75,15 +75,13 @@ struct ShrinkResult {
 // returns an error. An empty `expected` accepts any failure.
 ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const ShrinkHooks& hooks);
 
-// Returns the shrunken run as the text of a scenario file, ready to be added to scenarios/. The
-// scenario expects the run's violation, and lists only the parameters that differ from their
-// defaults. `origin` says where the failure was found, such as "seed 9 at commit 1a2b3c".
+// Returns the shrunken run as the text of a scenario file that expects the run's violation.
+// `origin` says where the failure was found, such as "seed 9 at commit 1a2b3c".
 std::string shrunken_scenario_text(const ShrinkResult& result, const std::string& name,
                                    const std::string& origin);
 
-// Returns a text that says how a run has failed, such as "election safety: two leaders in one
-// term". It names the check that failed and the rule that was broken. Two runs fail in the same way
-// if their texts are equal. For a run without a violation, the text is the verdict, such as "ok".
+// Returns how a run has failed, such as "election safety: two leaders in one term", or its verdict
+// if there was no violation. Runs with equal texts fail in the same way.
 std::string fingerprint(const SeedReport& report);
 
 }  // namespace tally::sim

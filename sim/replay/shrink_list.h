@@ -38,9 +38,8 @@ bool reduce_list(std::vector<Item>& items, Serves serves,
     return true;
   }
   bool reduced = false;
-  // First try a shortcut: keep only every 64th item of the list, then every 32nd, and so on. This
-  // often works, because it may not matter which items remain. For example, a bug may appear after
-  // any three increments, whichever they are.
+  // Often it does not matter which items remain: a bug may appear after any three increments. So
+  // first try to keep only every 64th item, then every 32nd, and so on.
   for (size_t step = 64; step >= 2; step /= 2) {
     if (items.size() < 2 * step) continue;
     std::vector<Item> kept = thinned(items, step);

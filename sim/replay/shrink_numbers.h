@@ -1,6 +1,5 @@
-// Finds and changes the numbers in the text of a client's request, because such a number may be a
-// log index. When a command is removed to simplify a failing run, all later log entries move down
-// by one. A request that mentions one of these entries must then be adjusted.
+// Finds and changes the numbers in a client's request. Such a number may be a log index, which must
+// be adjusted when shrinking removes an earlier command from the log.
 #pragma once
 
 #include <cctype>

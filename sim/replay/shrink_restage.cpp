@@ -95,9 +95,8 @@ std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_
   return chosen;
 }
 
-// A client's request may mention a log index, such as 500. After a run has been shortened, its log
-// never gets that long. So this function replaces each large number in the requests with a random
-// index that the shorter log can reach.
+// Replaces each large number in the requests with a small random one. The number may be a log
+// index, such as 500, that the shortened run would never reach.
 void lower_numbers(std::vector<ClientOperation>& operations, Dice& dice) {
   int64_t index_max = 3;  // the log begins with a few entries that contain no command
   for (ClientOperation& operation : operations) {
@@ -127,10 +126,10 @@ void change_params(Params& params, Dice& dice) {
   }
 }
 
-// Switches on random network errors of the kinds that occur in `noise`. For example, if `noise`
-// contains a lost message, the network will lose 1% to 10% of all messages. A shortened run cannot
+// Switches on random network errors of the kinds that occur in `noise`. A shortened run cannot
 // reuse `noise` itself, because that list refers to specific messages of the original run.
 void make_noise_random(const std::vector<NoiseEvent>& noise, Params::Network& network, Dice& dice) {
+  // Each kind of error affects 1% to 10% of all messages.
   const int64_t ppm = dice.between(10'000, 100'000);
   for (const NoiseEvent& event : noise) {
     switch (event.effect()) {
@@ -149,6 +148,8 @@ RunSpec restaged(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt) {
   Dice dice(attempt);
   const int64_t end_ms = std::min(failed_at_ms, spec.params.duration_ms());
   const int64_t begin_ms = draw_begin_ms(spec, end_ms, dice);
+  // Repeat a few of the faults and operations that led up to the failure, with another seed and
+  // slightly different timing.
   RunSpec shorter = spec;
   shorter.seed = attempt;
   shorter.plan = draw_faults(spec, begin_ms, dice);

@@ -12,10 +12,8 @@
 
 namespace tally::sim {
 
-// Returns a short run that may fail in the same way as the long run `spec`. It repeats a few of the
-// faults and operations that led up to the failure, with another seed and slightly different
-// timing. `failed_at_ms` is the time at which `spec` fails. Each value of `attempt` gives a
-// different run. The run may be invalid, so check it before it is used.
+// Returns a short run that may fail in the same way as `spec`, which fails at `failed_at_ms`. Each
+// `attempt` gives a different run. The run may be invalid, so check it before use.
 RunSpec restaged(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt);
 
 }  // namespace tally::sim

@@ -80,9 +80,8 @@ std::string capitalized(std::string text) {
   return text;
 }
 
-// Chooses which operations to describe in the comment at the top of the scenario file, and returns
-// their positions in `spec.operations`. `message` is the error message of the failing run. The
-// function chooses the first few operations (kToldMax), and any others that `message` mentions.
+// Returns the positions of the operations to describe at the top of the scenario file: the first
+// kToldMax, and any others that the run's error `message` mentions.
 std::vector<size_t> told_operations(const RunSpec& spec, const std::string& message) {
   std::vector<size_t> told;
   for (size_t i = 0; i < spec.operations.size(); ++i) {
@@ -92,9 +91,8 @@ std::vector<size_t> told_operations(const RunSpec& spec, const std::string& mess
   return told;
 }
 
-// Describes the run in words: its faults, operations and network errors, in the order in which they
-// happen. `message` is the error message with which the run failed. To keep the text short,
-// operations after the first kToldMax are described only if `message` mentions them.
+// Describes the run's faults, operations and network errors in words, in the order in which they
+// happen. `message` is the error message with which the run failed.
 std::string course_text(const RunSpec& spec, const std::string& message) {
   // The events of the run, each as a pair of its time in microseconds and a sentence that describes
   // it.
@@ -103,6 +101,7 @@ std::string course_text(const RunSpec& spec, const std::string& message) {
     steps.emplace_back(std::max(fault.trigger().at_ms(), fault.trigger().from_ms()) * 1000,
                        capitalized(trigger_text(fault.trigger())) + ": " + fault_text(fault));
   }
+  // To keep the text short, describe only some of the operations if there are many.
   const std::vector<size_t> told = told_operations(spec, message);
   for (const size_t i : told) {
     const ClientOperation& operation = spec.operations[i];
@@ -194,6 +193,7 @@ std::string shrunken_scenario_text(const ShrinkResult& result, const std::string
   // failed CHECK, leave it alone, because it is C++ code.
   if (!story.starts_with("CHECK(")) std::replace(story.begin(), story.end(), '_', ' ');
   scenario.set_story(capitalized(story) + ".");
+  // List only the parameters that differ from their defaults.
   keep_differences(calm_params_for(scenario.params()), *scenario.mutable_params());
   if (scenario.params().ByteSizeLong() == 0) scenario.clear_params();
   if (spec.healed == draw_healed(spec.seed, spec.params)) scenario.clear_healed();

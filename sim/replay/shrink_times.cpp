@@ -8,6 +8,7 @@ namespace tally::sim {
 std::vector<int64_t> time_points(const RunSpec& spec) {
   std::set<int64_t> points;
   for (const Fault& fault : spec.plan) {
+    // A fault that waits for a condition has no fixed time.
     if (!fault.trigger().has_at_ms()) continue;
     points.insert(fault.trigger().at_ms());
     const int64_t end_ms = fault.trigger().at_ms() + fault.duration_ms();
@@ -95,11 +96,10 @@ std::vector<TimeField> time_fields(RunSpec& spec) {
 std::vector<int64_t> rounder_values(int64_t value, int64_t unit) {
   std::vector<int64_t> values;
   if (value % (1000 * unit) == 0) return values;
+  // Round more and more finely: to multiples of 1000 ms, then 500 ms, and so on.
   for (const int64_t step : {1000, 500, 100, 50, 10, 5, 1}) {
     const int64_t grain = step * unit;
-    // The loop rounds more and more finely: to multiples of 1000, then 500, then 100, and so on.
-    // Stop when `value` is already such a multiple, because finer rounding cannot improve it. For
-    // example, for the value 300, the loop stops when it reaches 100.
+    // If `value` is already a multiple of `grain`, finer rounding cannot make it any rounder.
     if (value % grain == 0) break;
     const int64_t below = value / grain * grain;
     const bool nearer_above = value - below > grain / 2;

@@ -10,10 +10,8 @@
 
 namespace tally::sim {
 
-// Returns the times at which something is scheduled in the run, in milliseconds, sorted and without
-// duplicates. These are the beginning and end of each fault, the beginning of each operation, and
-// each disturbance of a single message, such as its loss. Faults that wait for a condition have no
-// fixed time, so they are left out.
+// Returns the scheduled times at which a fault begins or ends, an operation begins, or a network
+// error occurs. The times are in milliseconds, sorted and without duplicates.
 std::vector<int64_t> time_points(const RunSpec& spec);
 
 // Makes everything that is scheduled at `from_ms` or later happen `by_ms` milliseconds earlier.
@@ -30,9 +28,8 @@ struct TimeField {
   std::function<void(int64_t)> set;
   int64_t unit = 1;  // 1 if the field is in milliseconds, 1000 if it is in microseconds
 };
-// Returns a getter and a setter for each time value in the description of a run, such as the start
-// of a fault. For the same `spec`, they are always listed in the same order. They point into
-// `spec`, so `spec` must outlive them.
+// Returns a TimeField for each time value in `spec`, always in the same order. The fields point
+// into `spec`, so `spec` must outlive them.
 std::vector<TimeField> time_fields(RunSpec& spec);
 
 // Returns round numbers that could replace `value`, the roundest first. For 1234 ms, these include

@@ -55,11 +55,8 @@ FailedRun failure_from(const dom::element& line) {
   return run;
 }
 
-// Adds the totals of one sweep (a series of random runs) to `record`. A sweep prints its totals in
-// its last line of output, which is passed as `line`.
-//
-// Returns an error message if an earlier sweep ran any of the same seeds with the same flags,
-// because those runs would be counted twice.
+// Adds the totals of one sweep to `record`. `line` is the sweep's last line of output, which holds
+// these totals. Returns an error message, or an empty string on success.
 std::string add_summary(const dom::element& line, SweepRecord& record) {
   SweepRecord::Part part;
   dom::element swept;
@@ -71,6 +68,7 @@ std::string add_summary(const dom::element& line, SweepRecord& record) {
         range.at(1).get(part.last_seed) != simdjson::SUCCESS) {
       return "the range of seeds is not valid";
     }
+    // If an earlier sweep ran any of these seeds with the same flags, those runs would count twice.
     for (const SweepRecord::Part& other : record.parts) {
       const uint64_t first = std::max(part.first_seed, other.first_seed);
       if (part.flags == other.flags && first <= std::min(part.last_seed, other.last_seed)) {

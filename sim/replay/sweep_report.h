@@ -15,9 +15,8 @@ namespace tally::sim {
 struct FailedRun {
   uint64_t seed = 0;
   uint64_t event_count = 0;
-  // How the run has failed, such as "election safety: two leaders in one term". If no rule was
-  // broken, this holds the run's verdict instead, such as "undecided". Runs with the same `kind`
-  // are assumed to have failed for the same reason.
+  // The broken rule, such as "election safety: two leaders in one term", or else the verdict, such
+  // as "undecided". Runs of the same kind are assumed to have the same cause.
   std::string kind;
   std::string message;  // what has happened
   // The commands that repeat and draw the run.
@@ -53,9 +52,8 @@ struct SweepRecord {
   std::map<std::string, uint64_t> coincided;
 };
 
-// Reads what `tallysim sweep --json` has printed, and adds it to `record`. The text may contain the
-// output of several sweeps. `name` is the name of the file for error messages. Returns an empty
-// string on success, and otherwise an error message.
+// Adds the output of one or more `tallysim sweep --json` commands to `record`. Returns an empty
+// string on success, and otherwise an error message that uses `name` as the file's name.
 std::string read_sweep(std::string_view text, std::string_view name, SweepRecord& record);
 
 // Returns an HTML page that shows `record`. The function escapes the texts in `record`, so they may

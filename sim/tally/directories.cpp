@@ -28,22 +28,23 @@ bool Directories::is_new(const TallyHost& host) const {
 
 // Returns true if `node` accepts messages from `peer`. A peer that has lost its data is refused
 // until the group adds it again as a new member.
-//
-// Each data directory has a random id, so a changed id reveals the loss. If the peer is one of the
-// group's original members, `node` stores its id at their first contact. For any other peer, `node`
-// learns the id from the list of members.
 bool Directories::accepts(Node& node, const Node& peer, const TallyHost& peer_host) {
+  // Each data directory has a random id, so a changed id reveals that the peer has lost its data.
   uint64_t& known = node.known[peer_host.number()];
   const uint64_t found = peer_host.directory_id();
   if (!accepts_directory(known, found, peer.was_added, node.waits) &&
       !node.lists.contains(peer_host.id(), found)) {
     return false;
   }
+  // Remember the directory id of an original member at the first contact. For a peer that was added
+  // later, the id comes from the list of members instead.
   if (known == 0 && !peer.was_added) known = found;
   return true;
 }
 
 bool Directories::is_listed(const TallyHost& host, const TallyHost& peer) const {
+  // `host` must not count a new node in place of an old one that it still lists. It would rely on
+  // votes and log entries that were lost with the old disk (see core/raft/replaced.h).
   return nodes_[host.number()].lists.is_listed(peer.id(), peer.directory_id(),
                                                nodes_[peer.number()].was_added);
 }
@@ -58,6 +59,8 @@ const Member* Directories::find(const TallyHost& host, const TallyHost& peer) co
 }
 
 std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost*>& running) const {
+  // A node learns the new list of members only from a member that it already knows. If all of those
+  // were replaced while the node was down, it refuses every connection from the group.
   if (running.empty()) return {};
   const auto list_index = [&](const TallyHost* host) {
     return nodes_[host->number()].lists.own().index;
@@ -67,7 +70,8 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
     const Member* member = find(*host, *peer);
     return member != nullptr && member->votes;
   };
-  // The nodes that know all running voters, or that will know them after they have caught up.
+  // The nodes whose list of members includes all running voters, or will include them once the node
+  // has caught up.
   std::vector<const TallyHost*> informed;
   // The other nodes. A node without a vote is never among them: it may be joining the group, and
   // must then accept members that it does not know.
@@ -105,10 +109,10 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // Drop the message if the receiver's disk was replaced while the message was in flight. A host
   // with a new disk runs a new node, and the connections to the old node are all closed.
   if (sent_at < receiver.disk_since) return false;
-  // The sender has lost its disk since it sent this message, and a new node has replaced it. In a
-  // real network, the message could still arrive over the old node's connection. So deliver it,
-  // unless the receiver has already heard of the new node and would have closed that connection.
+  // The sender's disk was replaced while the message was in flight. A real network could still
+  // deliver the message over the old node's connection.
   if (sent_at < sender.disk_since) {
+    // But a receiver that has heard of the new node would have closed that connection.
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());
   }
@@ -118,6 +122,8 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // learns the newer one.
   const LogIndex sender_index = sender.lists.own().index;
   const LogIndex receiver_index = receiver.lists.own().index;
+  // For simplicity, these reports survive a restart. A real node forgets them, but soon receives
+  // them again.
   if (sender_index > receiver_index) receiver.lists.add_report(from.id(), sender.lists.own());
   if (receiver_index > sender_index) sender.lists.add_report(to.id(), receiver.lists.own());
   return true;

@@ -25,14 +25,11 @@ class Directories {
  public:
   explicit Directories(const Params& params);
 
-  // Returns true if a message from the host `from` reaches the host `to`. Returns false if either
-  // node refuses the connection, for example because its peer has a new disk. The send time
-  // `sent_at` reveals whether a disk was replaced while the message was in flight.
+  // Returns true if a message that `from` sent at `sent_at` reaches `to`. Returns false if either
+  // node refuses the connection, for example because its peer has a new disk.
   bool are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
   // Returns true if `host` may count the votes and acknowledgements of `peer`. Returns false if
-  // `peer` has lost its data and was replaced, but `host` has not heard of the replacement yet.
-  // `host` would then rely on votes and log entries that `peer` no longer has (see
-  // core/raft/replaced.h).
+  // `peer` has replaced a node that lost its data, and `host` has not heard of this yet.
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
   // Call this each time that the node on `host` has handled its input. Copies the node's current
   // list of members into this object. If the list is committed, also remembers the id of each
@@ -47,9 +44,8 @@ class Directories {
   // Returns true if the host's node has never joined the group and is waiting to be added. A real
   // node reports this to the administrator in its status.
   bool is_new(const TallyHost& host) const;
-  // Returns the numbers of those `running` hosts whose nodes can never learn who the voters are. A
-  // node believes only members that it already knows. If all of these were replaced while the node
-  // was down, it refuses the whole group, and the operator must replace it, too.
+  // Returns the numbers of the `running` hosts whose nodes can never catch up, because all the
+  // members that they know were replaced. The operator must replace these nodes, too.
   std::vector<uint32_t> left_behind(const std::vector<const TallyHost*>& running) const;
 
  private:
@@ -70,9 +66,6 @@ class Directories {
     std::vector<uint64_t> known;
     // This node's own list of members, and the lists that other nodes have reported to it. The
     // reports let a node with an outdated log accept members that have joined in the meantime.
-    //
-    // A real node forgets the reports when it restarts, but soon receives them again. So for
-    // simplicity, a simulated node keeps them.
     MemberLists lists;
     // The log index of the newest committed list of members that this node has seen.
     LogIndex committed_index;

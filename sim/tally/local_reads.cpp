@@ -26,11 +26,9 @@ enum Aspect : uint64_t { kPause = 1, kQuery, kManner };
 
 // Returns the highest lane number that is reserved for clients on the network. Higher numbers
 // belong to the clients that run inside a node's process.
-//
-// A lane runs one operation at a time, so each client on the network gets kLanesPerClient lanes for
-// its parallel operations. The "+ 1" is for the extra client that tests the nodes at the end of the
-// run.
 uint64_t last_ordinary_lane(const Params::Workload& workload) {
+  // A client needs one lane for each of its parallel operations. The "+ 1" is for the extra client
+  // that tests the nodes at the end of the run.
   return static_cast<uint64_t>(workload.clients() + 1) * kLanesPerClient;
 }
 
@@ -150,6 +148,8 @@ void LocalReads::check(const Reader& reader, LogIndex index, Duration age) {
   if (age != Duration(0) && !may_be_old) {
     oracles_.violate("reads", "an old answer that nobody has asked for", who);
   }
+  // If the node says that its answer is at most 50 ms old, for example, the answer must include
+  // everything that was already committed 50 ms ago.
   const LogIndex needed = age == Duration(0) ? reader.committed : committed_before(age);
   if (index < needed) {
     oracles_.violate("reads", "an answer is older than it says",

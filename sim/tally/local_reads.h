@@ -60,10 +60,8 @@ class LocalReads {
  private:
   // How a client reads.
   enum class Manner : uint8_t {
-    // The client asks the node for a read index: the log index that an up-to-date read must
-    // include. The client waits until the node has applied that index. Client and node share a
-    // process, so the client then reads the state machine directly. The Redis front end reads in
-    // this way.
+    // The client asks the node for a read index, waits until the node has applied that index, and
+    // then reads the state machine directly. The Redis front end reads in this way.
     kReadIndex,
     // The client sends a query, and accepts only an answer that is up to date.
     kQuery,
@@ -94,9 +92,8 @@ class LocalReads {
     // at the state machine. nullopt until the node has told the client this index.
     std::optional<LogIndex> index;
   };
-  // Records that the log was committed up to `index` at the time `at`. These records are used to
-  // check that reads are recent enough. For example, if a node says that its answer to a read is at
-  // most 50 ms old, the answer must include everything that was already committed 50 ms ago.
+  // Records that the log was committed up to `index` at the time `at`. Used to check that the
+  // answer to a read is recent enough.
   struct CommittedAt {
     VirtualTime at;
     LogIndex index;
@@ -123,9 +120,8 @@ class LocalReads {
   // One simulated client for each host, indexed by host number. Each client reads from the node on
   // its own host.
   std::vector<Reader> readers_;
-  // A token is the term and index of a log entry. This one names the newest entry that any of the
-  // simulated clients has seen in an answer. A client can send it with a read (Manner::kToken), to
-  // demand an answer that is at least as new.
+  // Names the newest log entry that any of these clients has seen in an answer. A read with
+  // Manner::kToken demands an answer that is at least this new.
   Token newest_token_;
   // The history of the commit index, oldest first, with one element for each time that it grew.
   std::vector<CommittedAt> committed_;

@@ -62,11 +62,9 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
     if (!vote->granted) node.told_term = std::max(node.told_term, vote->term);
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
-    // A node with a working leader ignores vote requests and their terms (thesis §4.2.3). The
-    // exception is a request that shows that the leader has given up its role:
-    // - The leader itself is asking for votes, so it has become a candidate again.
-    // - A leader has asked the sender to take over.
-    // A leader whose message has only just arrived (`arrived_from`) also counts as the leader.
+    // A node with a working leader ignores vote requests and their terms (thesis §4.2.3). So count
+    // the term only if the leader has given up its role: it is asking for votes itself, or it has
+    // asked the sender to take over. (`arrived_from` is a leader whose message has just arrived.)
     const bool counts = from == node.leader || from == node.arrived_from ||
                         asked_for_.contains({from, request->term});
     if (counts && !request->pre_vote) node.told_term = std::max(node.told_term, request->term);
@@ -74,8 +72,7 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
 }
 
 // Called when a follower's answer reaches a leader. Records how recently the two were in contact,
-// and whether the follower's disk is full or its log is damaged. `repair` is the id of the
-// follower's ongoing log repair, or 0 if its log is intact.
+// and whether the follower's disk is full or its log is damaged.
 void NeedlessElections::on_answer(Watched& leader, NodeId from, Term term, Time sent_at,
                                   uint64_t repair, bool full) {
   leader.told_term = std::max(leader.told_term, term);
@@ -86,6 +83,7 @@ void NeedlessElections::on_answer(Watched& leader, NodeId from, Term term, Time 
   // the answer to a later message has already arrived.
   const uint32_t bit = uint32_t{1} << (from.value() - 1);
   if (sent_at == answered) leader.full = full ? leader.full | bit : leader.full & ~bit;
+  // `repair` is the id of the follower's ongoing log repair, or 0 if its log is intact.
   if (repair != 0) leader.damaged |= bit;
 }
 
@@ -147,6 +145,7 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
     node.damaged = 0;
     node.full = 0;
     node.full_before = node.full;
+    // For a new leader, all members count as new.
     node.members = 0;
     meet_members(host, node);
   }
@@ -188,9 +187,8 @@ void NeedlessElections::check_votes(const TallyHost& host, const Watched& node,
   }
 }
 
-// Checks a vote or pre-vote that the node on `host` has just granted. A node must not vote against
-// a leader that it has recently heard from, and this function reports an error if it did. `node` is
-// a record of the voter's state before the vote. `kind` is "vote" or "pre-vote".
+// Reports a violation if the node has just granted a vote against a leader that it has recently
+// heard from. `node` is its state before the vote. `kind` is "vote" or "pre-vote".
 void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, Candidacy candidacy,
                                    std::string_view kind, Oracles& oracles) const {
   // A node that has just learned of a newer term knows that its leader is out of date. It may then
@@ -214,11 +212,11 @@ void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, C
                                                 in_ms(host.clock() - node.heard_at))));
 }
 
-// Returns true if the leader is still in contact with a quorum. A follower is in contact if it has
-// answered a message that was sent within the last minimum election timeout. `ignored` is a bit
-// mask of followers that must not be counted, such as those with a damaged log.
+// Returns true if the leader is still in contact with a quorum. The followers in the bit mask
+// `ignored` do not count.
 bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node,
                                     uint32_t ignored) const {
+  // A follower is in contact if it has answered a message that was sent after this time.
   const Time since = host.clock() - timeout_;
   return host.node().raft().members().quorum_value<bool>([&](NodeId id) {
     const uint64_t number = id.value() - 1;
@@ -226,9 +224,8 @@ bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node,
   });
 }
 
-// Treats each new member as if it had just answered the leader. The member then has a full election
-// timeout to send its first real answer. Called when the members change. Also called when a node
-// becomes leader, in which case all members count as new.
+// Treats each new member as if it had just answered the leader, so that the member has a full
+// election timeout to send its first real answer.
 void NeedlessElections::meet_members(const TallyHost& host, Watched& node) {
   uint32_t members = 0;
   for (const Member& member : host.node().raft().members().all()) {
@@ -256,11 +253,12 @@ void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
   }
 }
 
-// Called when a leader has stepped down without seeing a newer term. Reports a violation unless it
-// had a good reason: no quorum was answering it, its disk was slow or full, or it was removed from
-// the group. `node` describes the leader before it stepped down.
+// Checks that a leader had a good reason to step down without seeing a newer term. `node` describes
+// the leader before it stepped down.
 void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
                                         Oracles& oracles) const {
+  // A leader may step down if too few followers answer it, not counting those under repair. We
+  // cannot see when a repair ends, so leave out every follower that has reported damage.
   if (!is_answered(host, node, /*ignored=*/node.damaged)) return;
   if (has_noted(host, {NoteKind::stepped_down_slow_disk, NoteKind::stepped_down_full_disk,
                        NoteKind::stepped_down_removed})) {
@@ -279,6 +277,8 @@ void NeedlessElections::check_step_down(const TallyHost& host, const Watched& no
 void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
                                    Oracles& oracles) const {
   if (host.node().last_output().accepted.empty()) return;
+  // Use `full_before`, because the leader cannot be blamed for ignoring answers that it has not
+  // read yet.
   const bool has_room = host.node().raft().members().quorum_value<bool>(
       [&](NodeId id) { return (node.full_before >> (id.value() - 1) & 1) == 0; });
   if (has_room) return;
@@ -289,17 +289,18 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
                               name_of(host), node.leads_term.value(), full_count, nodes_.size()));
 }
 
-// Checks that a leader steps down when it can no longer do its work. Reports a violation if the
-// leader has had no answer from a quorum for too long, or if a write to its disk has been hanging
-// for too long.
+// Checks that a leader steps down when it can no longer do its work.
 void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
                                        Oracles& oracles) const {
+  // A leader must step down if no quorum has answered it for too long. Followers that have reported
+  // damage count here, because their repair may have ended.
   if (!is_answered(host, node, /*ignored=*/0)) {
     oracles.violate("leadership", "a leader leads on although no quorum answers it",
                     fmt::format("{} leads term {}; no quorum has answered anything that it sent "
                                 "within the last {} ms",
                                 name_of(host), node.leads_term.value(), in_ms(timeout_)));
   }
+  // A leader must also step down if its disk hangs, so that a healthy node can take over.
   if (node.persisting.empty()) return;
   const Duration busy = host.clock() - node.persisting.front().second;
   if (busy < timeout_) return;

@@ -93,13 +93,11 @@ class NeedlessElections {
     // True if the node was told that the leader `arrived_from` has died since its message arrived.
     // The message then does not count as a sign that the leader is alive.
     bool is_arrived_gone = false;
-    // The highest term in the messages that the node is about to handle. If this term is higher
-    // than the node's own, the node's leader is out of date, so the node is free to vote for a new
-    // leader. Most vote requests are not counted here (see on_receive()).
+    // The highest term in the messages that the node is about to handle. Most vote requests are not
+    // counted here (see on_receive()).
     Term told_term;
-    // Used only while this node is the leader. Holds the time of the last contact with each
-    // follower, by the leader's clock. When a follower answers a message, the time at which that
-    // message was sent counts as a contact. The leader must step down if too few are recent.
+    // For a leader: when it sent the newest message that each follower has answered, by the
+    // leader's clock. The leader must step down if too few of these times are recent.
     std::vector<Time> answered;
     // For a leader: the followers that have reported a full disk in their newest answer. There is
     // one bit for each node, and bit 0 stands for node 1.
@@ -108,18 +106,14 @@ class NeedlessElections {
     // bit 1 << N. A member that is missing from the mask has just joined. Used only while the node
     // leads.
     uint32_t members = 0;
-    // A bit mask of the followers with a full disk, like `full`, but without the news from answers
-    // that have only just arrived. A leader must refuse writes if too many disks are full, but it
-    // cannot be blamed for ignoring answers that it has not read yet.
+    // Like `full`, but without the answers that have only just arrived, which the leader may not
+    // have read yet.
     uint32_t full_before = 0;
-    // The followers that have reported a damaged log to this leader, with bit 0 for node 1. A
-    // leader steps down if too few followers answer it, and ignores followers that are under
-    // repair. We cannot see when a repair ends. So if the leader needs these followers for a
-    // quorum, we allow it either to stay or to step down.
+    // For a leader: the followers that have reported a damaged log in this term, even if they have
+    // since repaired it. Bit 0 stands for node 1.
     uint32_t damaged = 0;
-    // The node's disk writes that are not durable yet, oldest first. Raft numbers its writes, and
-    // each pair holds a write's number and its start time on the node's clock. This class checks
-    // that a leader steps down if its disk hangs, so that a healthy node can take over.
+    // The node's disk writes that are not durable yet, oldest first. Each pair holds Raft's number
+    // for the write, and its start time on the node's clock.
     std::deque<std::pair<uint64_t, Time>> persisting;
     // Raft numbers its disk writes 1, 2, 3 and so on. This is the highest number that this class
     // has seen from the node. When the node reports a higher one, it has begun a new write.
@@ -145,9 +139,8 @@ class NeedlessElections {
   // for the node with id N. The candidate may begin an election only if these nodes and the
   // candidate form a quorum.
   std::map<Candidacy, uint32_t> pre_votes_;
-  // The nodes to which a leader has handed over leadership, each with the term of the resulting
-  // election. Such a node may skip the pre-vote (the trial round before an election). The others
-  // may vote for it even if they still hear from the leader.
+  // The candidates that a leader has asked to take over. Such a candidate may skip the pre-vote,
+  // and the others may vote for it even if they still hear from the leader.
   std::set<Candidacy> asked_for_;
 };
 

@@ -69,10 +69,10 @@ class SharedDisk final : private DiskClient {
 
    private:
     std::string path(std::string_view file) const { return prefix_ + std::string(file); }
-    // Returns a unique token to pass to the shared disk in place of the caller's `token`. This is
-    // needed because two Raft groups on one disk may choose the same token. Saves the caller and
-    // its original token, so that on_disk_done() can pass the result back.
+    // Returns a unique token to use on the shared disk in place of `token`, because two groups may
+    // choose the same token.
     DiskToken remember(DiskToken token) {
+      // Save the caller and its own token, so that on_disk_done() can pass the result back.
       whole_.calls_[++whole_.call_count_] = {client_, token};
       return whole_.call_count_;
     }

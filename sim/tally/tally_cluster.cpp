@@ -39,9 +39,8 @@ bool TallyCluster::admit(const Host& host, const Packet& packet, VirtualTime sen
   if (!is_client(packet.from)) {
     const TallyHost& sender = host_at(node_of(packet.from).value() - 1);
     if (!directories_.are_connected(sender, sent_at, receiver)) {
-      // One of the two nodes may just have an outdated list of members. A real node would have got
-      // a newer list from any running member, because real nodes connect even if they have nothing
-      // to send. So simulate these connections now, and check again.
+      // One of the two nodes may just have an outdated list of members. Real nodes get newer lists
+      // by connecting even when they have nothing to send. Simulate that, and check again.
       connect_to_running_nodes(sender);
       connect_to_running_nodes(receiver);
       if (!directories_.are_connected(sender, sent_at, receiver)) return false;
@@ -64,13 +63,11 @@ void TallyCluster::after_step(Host& stepped) {
   }
   if (host.is_damaged()) host.settle_damage();
   for (const Note& note : host.last_notes()) {
-    // Two kinds of reports from a node reveal a bug:
-    // - Another node has broken the protocol. This cannot be a simulated fault, because the
-    //   simulator never forges messages between nodes.
-    // - A follower has lost log entries, although no fault has made that follower's disk lose a
-    //   write.
+    // A follower may lose log entries only if a fault has made its disk lose a write.
     const bool lost = note.kind == NoteKind::follower_lost_entries &&
                       !host_at(note.peer.value() - 1).has_lost_write();
+    // A report that another node has broken the protocol also reveals a bug, because the simulator
+    // never forges messages between nodes.
     if (is_impossible(note.kind) || lost) {
       oracles_.violate("check", kNoteNames[static_cast<size_t>(note.kind)],
                        fmt::format("n{} reports: {}", host.id().value(), note_text(note)));
@@ -87,12 +84,12 @@ std::vector<uint32_t> TallyCluster::left_behind(const std::vector<uint32_t>& run
 }
 
 void TallyCluster::before_new_disk(const Host& host) {
-  // Nodes notice that a peer has lost its disk because the id of its data directory changes. So
-  // they must know the old id. Real nodes exchange ids when they connect. Simulated nodes learn ids
-  // only from messages, and two followers may never have exchanged a message. So before this host
-  // loses its disk, tell its id to every node that can reach it.
+  // Tell the id of this host's data directory to every node that can reach it. The other nodes need
+  // the old id to notice that the disk was replaced.
   for (const auto& other : hosts_) {
     if (!can_connect(host, *other)) continue;
+    // Real nodes exchange ids as soon as they connect. Simulated nodes learn ids only from
+    // messages, and two followers may never have exchanged one.
     directories_.are_connected(host_at(host.number()), env_.queue.now(), host_at(other->number()));
   }
 }
@@ -114,10 +111,8 @@ std::optional<std::vector<Member>> TallyCluster::next_members(
   std::vector<Member> next = next_step(leader, fault, targets);
   if (next == leader.members().list()) return std::nullopt;
   const TallyHost& host = host_at(leader.number());
-  // Each member is listed with the random id of its data directory. The group's original members
-  // have 0 instead, because their ids were unknown when the group was configured. Fill in the ids
-  // that the leader has learned since then. A real leader does the same when it changes the
-  // members.
+  // The original members are listed with directory id 0, because their ids were unknown when the
+  // group was configured. Fill in the ids that the leader has learned since, as a real leader does.
   for (Member& member : next) {
     if (member.directory_id != 0) continue;
     member.directory_id =

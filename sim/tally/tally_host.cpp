@@ -212,10 +212,9 @@ std::string TallyHost::lose_write() {
 const Member* TallyHost::find_in(const Members& members) const {
   const Member* member = members.find(id());
   if (member == nullptr) return nullptr;
-  // A host that has lost its disk runs a new node, with the same node id but a new data directory.
-  // `member` may still describe the old node, so also compare the ids of the data directories. (The
-  // group's original members are listed with directory id 0, which matches only a host's first
-  // node.)
+  // `member` may describe an earlier node on this host, which had the same node id but has lost its
+  // disk. So also compare the ids of the data directories. The original members are listed with
+  // directory id 0, which matches only a host's first node.
   const bool is_same =
       is_listed_node(member->directory_id, directory_id(), /*was_added=*/disk_number_ > 0);
   return is_same ? member : nullptr;
@@ -250,12 +249,12 @@ bool TallyHost::request_members(std::vector<Member> members, std::string& refusa
 }
 
 // Returns the node's current priority for becoming the leader. The priorities change at random
-// during a run, to test that a leader hands over to a voter with a higher priority. They stop
-// changing after the first `duration_ms` of the run, because the simulator then stops the faults
-// and tests whether the nodes make progress.
+// during a run, to test that a leader hands over to a voter with a higher priority.
 uint64_t TallyHost::priority() const {
   const int64_t period_ms = env_.params.raft().priority_ms();
   if (period_ms == 0) return RaftConfig().priority;
+  // The priorities stop changing when the faults stop, because the simulator then tests whether the
+  // nodes make progress.
   const Duration end = ms(env_.params.duration_ms());
   const Duration elapsed = std::min(env_.queue.now().time_since_epoch(), end);
   const uint64_t bits = draw(env_.seed, static_cast<uint64_t>(Stream::kPriority), number(),
@@ -340,8 +339,7 @@ std::string TallyHost::entry_text(LogIndex index) const {
 }
 
 // Returns a text for the trace about the entries that the node has just proposed, such as "proposes
-// entry 7", followed by the entry's commands. `causes` is the beginning of the trace line, which
-// says why the node ran. Commands that `causes` already mentions are left out.
+// entry 7", followed by the entry's commands.
 std::string TallyHost::proposals_text(const std::string& causes) const {
   const Log& log = node_->raft().log();
   std::string text;
@@ -350,6 +348,8 @@ std::string TallyHost::proposals_text(const std::string& causes) const {
     add_to_list(text, "; ", fmt::format("proposes entry {}", accepted.index.value()));
     std::string untold;
     for (const std::string& what : command_texts(log.at(accepted.index), env_.workload)) {
+      // The trace line begins with `causes`, which says why the node ran. Do not repeat a command
+      // that is already mentioned there.
       if (causes.find(what) == std::string::npos) add_to_list(untold, ", ", what);
     }
     if (!untold.empty()) text += ": " + untold;

@@ -24,13 +24,12 @@ uint64_t chain_on(uint64_t before, const Entry& entry) {
               XXH3_64bits(data.data(), data.size()));
 }
 
-// Returns the header of the newest batch of writes in a log file. `segment` is the number of the
-// file, and `bytes` is its content. If the file has no batch, the header has the position {0, 0}.
-//
-// The function simply tries every possible offset. It must not use the node's recovery code,
-// because its purpose is to check that code.
+// Returns the header of the newest batch in the log file number `segment`, whose content is
+// `bytes`. If the file has no batch, the header has the position {0, 0}.
 BatchHeader newest_batch(uint64_t segment, std::string_view bytes) {
   BatchHeader newest;
+  // Simply try every possible offset. This function is used to check the node's recovery code, so
+  // it must not rely on that code.
   for (size_t offset = 0; offset < bytes.size(); offset += 8) {
     RecordView record;
     size_t consumed = 0;
@@ -76,15 +75,15 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const Media before = std::move(watched.media);
-  // A restarted node must remember the last term and vote that it made durable. If disk damage has
-  // erased them, the node must either report the loss or have the old values back, for example from
-  // a backup. So in that case, compare with the values from before the damage.
+  // The term and vote that the node must remember. If disk damage has erased them, use the values
+  // from before the damage: the node must either have them back, say from a backup, or report the
+  // loss.
   const HardState& promised = watched.votes_lost ? watched.lost.hard_state : before.hard_state;
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
-  // term. There is one exception. If disk damage has destroyed the vote, the node's repair stores
-  // kForgottenVote instead, which also prevents a second vote. So accept that value from a node
-  // that crashed right after its repair.
+  // term.
   const NodeId vote = raft.hard_state().voted_for;
+  // If disk damage has destroyed the vote, the node stores kForgottenVote instead, even after its
+  // log is repaired. That value also prevents a second vote, so accept it.
   const bool keeps_vote = promised.voted_for == kNoNode || promised.voted_for == kForgottenVote ||
                           vote == promised.voted_for ||
                           (watched.votes_lost && vote == kForgottenVote);
@@ -200,13 +199,12 @@ std::vector<Term> TallyOracles::committed_terms(LogIndex last) const {
 }
 
 // Called when the node has replaced its oldest log entries with a snapshot. Checks that the
-// snapshot ends with a committed entry.
-//
-// Also updates `watched`, our record of the node. Later checks compare logs by the terms and hashes
-// of their entries, so those of the replaced entries are copied from the list of committed entries.
+// snapshot ends with a committed entry, and updates `watched`, our record of the node.
 void TallyOracles::begin_log(const TallyHost& host, Watched& watched) {
   const EntryMark& base = host.node().raft().log().base();
   const uint64_t count = base.index.value();
+  // Later checks compare logs by the terms and hashes of their entries. For the entries that the
+  // snapshot has replaced, copy these from the list of committed entries.
   watched.chains.clear();
   watched.terms = committed_terms(base.index);
   watched.snapshot_index = base.index;
@@ -248,9 +246,8 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
   nodes_[host.number()] = std::move(fresh);
 }
 
-// Returns what this class remembers about the node `member`. A node that loses its disk is replaced
-// by a new node with the same node id, but with another data directory. So `member.directory_id`
-// decides whether the result describes the current node or an earlier one.
+// Returns our record of the node `member`. That may be an earlier node on its host, which has since
+// lost its disk and been replaced.
 const TallyOracles::Watched& TallyOracles::watched_as(const Member& member) const {
   const Watched& newest = nodes_[member.id.value() - 1];
   for (const Watched& earlier : newest.earlier) {
@@ -276,14 +273,13 @@ void TallyOracles::undamaged(const TallyHost& host, const std::string& message) 
 
 // Called when disk damage has made a node forget its votes. Allows the node to vote again in terms
 // in which it was a candidate, provided that no other node has reached those terms.
-//
-// Voting twice in a term is normally a violation, because it could elect two leaders. But here
-// no other node can have voted for the node or followed it, so nobody relies on its vote.
 void TallyOracles::forget_candidacy(const TallyHost& host, Watched& watched) {
   Term reached;
   for (const Watched& other : nodes_) {
     if (&other != &watched) reached = std::max(reached, other.media.hard_state.term);
   }
+  // Voting twice in a term could normally elect two leaders. But in a term after `reached`, no
+  // other node can have voted for this node or followed it, so nobody relies on its vote.
   std::erase_if(watched.votes,
                 [&](const auto& vote) { return vote.first > reached && vote.second == host.id(); });
 }
@@ -346,6 +342,7 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
   if (const auto* vote = std::get_if<VoteRequest>(&envelope.message)) {
     if (!vote->pre_vote) {
       term_shown = vote->term;
+      // A request for votes counts as a vote for the node itself.
       check_vote_shown(host, watched, vote->term, host.id());
     }
   } else if (const auto* reply = std::get_if<VoteReply>(&envelope.message)) {
@@ -386,9 +383,8 @@ void TallyOracles::check_silence(const TallyHost& host, const Message& message) 
   }
 }
 
-// Called when the node sends a vote for `candidate` in `term`. A request for votes counts as a vote
-// for the node itself. Checks that the node has not voted for another candidate in this term, and
-// that the vote is durable.
+// Checks a vote that the node sends: it must be durable, and the node must not have voted for
+// another candidate in this term.
 void TallyOracles::check_vote_shown(const TallyHost& host, Watched& watched, Term term,
                                     NodeId candidate) {
   const auto [vote, added] = watched.votes.emplace(term, candidate);
@@ -407,8 +403,7 @@ void TallyOracles::check_vote_shown(const TallyHost& host, Watched& watched, Ter
 }
 
 // Called when the leader asks the node `to` to take over. Checks that the leader's whole log is
-// durable on that node. Otherwise, the node could lose the election. If it lacks only uncommitted
-// entries, it could also win and overwrite them, although clients are waiting for these entries.
+// durable on that node.
 void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
   // Skip the check if the leader has been removed from the group. Such a leader steps down as soon
   // as its removal is committed, so it cannot wait for its successor to catch up.
@@ -424,6 +419,8 @@ void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
   if (log.last_index() <= chosen.snapshot_index) return;
   const uint64_t end = log.last_index().value();
   if (terms.size() >= end && (end == 0 || terms[end - 1] == log.last_term())) return;
+  // A node that lacks entries could lose the election. If it lacks only uncommitted ones, it could
+  // also win and overwrite them, although clients are waiting for them.
   violate("leadership", "a leader hands over to a node that lacks entries",
           fmt::format("{} asks n{} to take over; its log ends at {}, the media of n{} at {}",
                       name_of(host), to.value(), end, to.value(), terms.size()));
@@ -448,12 +445,12 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
                         name_of(host), match, snapshot->last.index.value()));
     return;
   }
-  // Find the term of the last entry that `reply` acknowledges. Normally, read it from the node's
-  // log. But if `reply` is from an earlier term, a new leader may have overwritten the entry since
-  // then. In that case, use `watched.terms`, our copy of the entries' terms from before the change.
+  // Find the term of the last entry that `reply` acknowledges.
   const Raft& raft = host.node().raft();
   Term claimed;
   if (reply.term < raft.term()) {
+    // `reply` is from an earlier term, so a new leader may have overwritten the entry since then.
+    // Use our copy of the terms from before that change.
     if (match <= watched.terms.size()) claimed = watched.terms[match - 1];
   } else if (reply.match_index <= raft.log().last_index()) {
     claimed = raft.log().term_at(reply.match_index);
@@ -606,17 +603,15 @@ MemberChanges TallyOracles::member_changes() const {
   return result;
 }
 
-// Returns true if the node may begin an election (Raft thesis §4.2.2). For this, it must be a voter
-// in at least one of these lists of members:
-// - The newest list that the node knew to be committed before the current event.
-// - Any later list in its log.
-//
-// A matching node id in a list is not enough. The id may refer to an earlier node on the same host,
-// which has lost its disk.
+// Returns true if the node may begin an election (Raft thesis §4.2.2). It must be a voter in the
+// newest committed list of members, or in any later list in its log.
 bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const auto& [since, members] = watched.members_at[i];
+    // A matching node id is not enough. The id may refer to an earlier node on the same host, which
+    // has lost its disk.
     if (members.is_voter(host.id()) && host.find_in(members) != nullptr) return true;
+    // Stop at the newest list that the node knew to be committed before the current event.
     if (since <= watched.commit_index) break;
   }
   return false;
@@ -638,10 +633,8 @@ bool TallyOracles::are_quorum(const std::vector<NodeId>& ids) const {
   });
 }
 
-// Checks the timestamp of an entry that appears in a log for the first time. Timestamps must
-// advance about as fast as the simulated time. For example, an entry that was created 100 ms after
-// the previous one should have a timestamp about 100 ms later. Timestamps may advance by less only
-// if the leader has changed in between, because they stand still while there is no leader.
+// Checks the timestamp of an entry that appears in a log for the first time. From one entry to the
+// next, timestamps must advance about as fast as the simulated time.
 void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const Placed& entry) {
   const Raft& raft = host.node().raft();
   const std::vector<Placed>& earlier = placed_[index.value() - 2];
@@ -660,9 +653,8 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
   if (advanced > passed + drift + (entry.jumped - before->jumped).count()) {
     return violate("log time", "log time runs ahead of the clocks", told());
   }
-  // Also check that the timestamps do not advance more slowly than true time. This applies only if
-  // one leader wrote both this entry and the previous one. A new leader continues counting from the
-  // last timestamp in its log, so the time without a leader is left out.
+  // Timestamps must not fall behind either, unless the leader has changed. A new leader continues
+  // from the last timestamp in its log, so the time without a leader is left out.
   const bool same_leader =
       entry.term == before->term && raft.is_leader() && raft.term() == entry.term;
   if (same_leader && advanced < passed - drift) {
@@ -720,13 +712,14 @@ void TallyOracles::check_leader(const TallyHost& host, Watched& watched) {
           {}, {}, LogIndex(count));
 }
 
-// Returns true if the entry is durable on this node's disk. Also returns true if disk damage has
-// destroyed the entry, and the node is still repairing its log. The leader may not know of the loss
-// yet, so it is not a bug if the leader counts this node when it commits the entry.
+// Returns true if the entry is durable on this node's disk, or was durable before damage that the
+// node is still repairing.
 bool TallyOracles::holds(const Watched& watched, LogIndex index, Term term) {
   const auto held = [&](const std::vector<Term>& terms) {
     return index.value() <= terms.size() && terms[index.value() - 1] == term;
   };
+  // The node may have acknowledged the entry before the damage. So it is not a bug if the leader,
+  // which may not know of the damage yet, counts this node when it commits the entry.
   return held(watched.media.terms) || (watched.repairing && held(watched.lost.terms));
 }
 
@@ -739,11 +732,9 @@ std::vector<NodeId> TallyOracles::media_holders(LogIndex index, Term term) const
 }
 
 // Returns true if the entry with this index and term is durable on a quorum.
-//
-// If a later entry changes the members, a quorum of either the old or the new members is enough.
-// The leader may have committed the entry with the old members just before it began the change, or
-// with the new members afterwards.
 bool TallyOracles::is_on_quorum(const Watched& watched, LogIndex index, Term term) const {
+  // If a later entry changes the members, a quorum of either the old or the new members is enough.
+  // The leader may have committed this entry before or after it began the change.
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const LogIndex since = watched.members_at[i].index;
     const Members& members = watched.members_at[i].members;
@@ -802,12 +793,13 @@ void TallyOracles::check_commit(const TallyHost& host, Watched& watched) {
   watched.commit_index = commit;
 }
 
-// Called when a leader has answered reads without asking a quorum, because it holds a lease. Until
-// the lease ends, no newer leader may commit anything. So this leader must know of every committed
-// entry, and it is a violation if another node has a higher commit index.
+// Called when a leader has used its lease to answer reads without asking a quorum. Checks that the
+// leader knows of every committed entry.
 void TallyOracles::check_lease(const TallyHost& host) {
   const Node& node = host.node();
   const LogIndex known = node.raft().commit_index();
+  // No newer leader may commit anything until the lease ends, so no node may have a higher commit
+  // index than this leader.
   if (known >= committed_index()) return;
   violate("reads", "a lease has not ended when a newer leader commits",
           fmt::format(

@@ -74,9 +74,8 @@ class TallyOracles final : public Oracles {
 
   // Call this when the host's node has started.
   void on_start(const TallyHost& host);
-  // Call this before simulating a disk that loses `entries` without reporting an error. Returns
-  // true if the loss is harmless, because each entry is also durable on a quorum of other nodes. In
-  // this case, the function records the entries as lost, and the caller must remove them from the
+  // Returns true if the host's disk may silently lose `entries`, because each is also durable on a
+  // quorum of other nodes. If so, records them as lost, and the caller must remove them from the
   // disk.
   bool may_lose(uint32_t host, const std::vector<Entry>& entries);
   // Call this when the host has lost its data directory, before it starts a new node with an empty
@@ -168,9 +167,8 @@ class TallyOracles final : public Oracles {
     // for each log entry that changes the members.
     std::vector<MembersAt> members_at;
     Media media;
-    // The last index that the node's durable snapshot covers. The entries up to this index count as
-    // durable even if the log on the disk (`media`) lacks them. This can happen because a node
-    // stores a snapshot before it updates its log.
+    // The last index that the node's durable snapshot covers. Entries up to here count as durable
+    // even if `media` lacks them, because a node stores a snapshot before it updates its log.
     LogIndex snapshot_index;
     // For each term, the candidate that the node has voted for, as seen in the messages that it
     // sent. The map is kept across restarts, because even a restarted node must not vote twice in
@@ -182,9 +180,7 @@ class TallyOracles final : public Oracles {
     // have all of them when the repair ends.
     uint64_t repair_needs = 0;
     // The log entries, term and vote that were durable on the node's disk before it was damaged.
-    // The node may have acknowledged the entries, so the leader may commit them before it learns of
-    // the damage. The checks therefore count the entries as durable until the node has repaired its
-    // log.
+    // holds() explains why these entries still count during the repair.
     Media lost;
     // True if damage to the node's disk has destroyed its stored term and vote. The node must not
     // vote until it has repaired its log with the leader's help.
@@ -192,9 +188,8 @@ class TallyOracles final : public Oracles {
     // True if the host's disk has ever silently lost a write. The simulator then does not count it
     // as a bug if the node lacks entries that it has acknowledged.
     bool lost_write = false;
-    // When a host loses its disk, a new node replaces the node that ran on it. These are the
-    // records of this host's replaced nodes, oldest first. The checks still need them, because a
-    // replaced node remains a member until the group removes it.
+    // The records of this host's earlier nodes, which lost their disks, oldest first. The checks
+    // still need them, because such a node remains a member until the group removes it.
     std::vector<Watched> earlier;
   };
 
@@ -237,9 +232,8 @@ class TallyOracles final : public Oracles {
   std::vector<Watched> nodes_;
   // For each term, the first node that was seen as its leader. There must never be a second one.
   std::map<Term, NodeId> leaders_;
-  // Every entry that has ever appeared in any log, grouped by index: placed_[0] holds the entries
-  // with index 1. The simulator uses these entries to check Raft's log matching rule. If two logs
-  // have an entry with the same index and term, the logs must be equal up to that entry.
+  // Every entry that has ever appeared in any log, kept to check Raft's log matching rule.
+  // placed_[0] holds the entries with index 1.
   std::vector<std::vector<Placed>> placed_;
   // All entries that were committed by any node, in order. All other nodes must commit the same
   // entries. The first element is the entry at index 1.

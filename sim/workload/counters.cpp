@@ -18,16 +18,16 @@
 namespace tally::sim {
 namespace {
 
-// An increment by this amount brings a counter close to the limit of int64_t. The amount must be a
-// multiple of the other amounts (1, 10 and 100). The linearizability checker's fast search works
-// only if each amount divides the next larger one. Its slow search might not reach a verdict.
+// An increment by this amount brings a counter close to the limit of int64_t.
+//
+// The amount must be a multiple of the other amounts (1, 10 and 100). Otherwise the linearizability
+// checker needs its slow search, which might not reach a verdict.
 constexpr int64_t kEdgeDelta = 9'223'372'036'854'775'800;
 
-// The kinds of random choices that this workload makes, such as the size of an increment (kDelta).
-// The enum value is hashed into the random number, so different kinds of choices are independent.
-// The gaps in the numbering are values that the simulated clients use for their own choices (see
-// sim/world/sim_clients.cpp).
+// The kinds of random choices that this workload makes. The value is hashed into the random number,
+// so that different kinds of choices are independent.
 enum Aspect : uint64_t {
+  // The missing numbers are used by sim/world/sim_clients.cpp.
   kName = 3,
   kDelta = 4,
   kZero = 6,

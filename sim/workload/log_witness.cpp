@@ -224,12 +224,9 @@ void LogWitness::check_real_time(Oracles& oracles) const {
   }
 }
 
-// After the run, the log is replayed, and this function is called for each executed command. It
-// checks that:
-// - a client has really sent the command,
-// - the command is executed only once,
-// - the client got the same answer as the replay (`expected`).
+// Checks one command that was executed when the log was replayed after the run.
 void LogWitness::check_command(const OperationId& id, const Ending& expected, Oracles& oracles) {
+  // A client must really have sent the command.
   const auto found = commands_.find(id);
   if (found == commands_.end()) {
     return oracles.violate("witness", "a command was executed that no client has sent",
@@ -244,6 +241,7 @@ void LogWitness::check_command(const OperationId& id, const Ending& expected, Or
         {involved(seen)});
   }
   seen.executed = true;
+  // The client must have got the same answer as the replay.
   check_answer(seen, expected, oracles);
   order_.push_back(&seen);
 }

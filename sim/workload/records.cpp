@@ -111,9 +111,8 @@ class RecordsModel final : public StateMachine {
       }
       std::istringstream stream(plain);
       stream >> verb >> table;
-      // The next word has the form "id" or "id@version", as in "put hosts h1@7". A request may have
-      // a selector in braces instead of the id, as in "put hosts {env = a}@7". In that case, read a
-      // word only if a version follows the braces.
+      // Read "id" or "id@version", as in "put hosts h1@7". After a selector, which replaces the id,
+      // there is only a version to read, if any: "put hosts {env = a}@7".
       if (begin == std::string_view::npos || text.substr(end + 1).starts_with('@')) stream >> id;
       const size_t at = id.find('@');
       if (at != std::string::npos) version = std::stoull(id.substr(at + 1));
@@ -216,9 +215,8 @@ std::string draw_command(uint64_t random) {
   };
   const bool by_selector = pick(random, 4, 4) == 0;
   std::string target = by_selector ? "{" + draw_selector(random) + "}" : draw_id(random);
-  // Give one command in four a version limit. For example, "h1@50" means "refuse this command if
-  // the version of record h1 is above 50". The limits stay below 200, but versions grow with each
-  // change. So refusals become more frequent later in the run.
+  // Give one command in four a version limit: "h1@50" is refused if the version of h1 is above 50.
+  // Versions grow with each change, so refusals become more frequent later in the run.
   if (pick(random, 5, 4) == 0) target += fmt::format("@{}", pick(random, 6, 200));
   const std::string place = fmt::format("{} {}", draw_table(random), target);
   switch (pick(random, 7, 8)) {

@@ -5,8 +5,7 @@
 //     std::string query(uint64_t) { return "is it on?"; }
 //     const SimpleWorkload workload = {.command = command, .query = query};
 //
-// LogWitness (sim/workload/log_witness.h) passes these requests to the clients, and checks the
-// answers. tools/simulate.h makes a complete program out of a state machine and a SimpleWorkload.
+// tools/simulate.h makes a complete program out of a state machine and a SimpleWorkload.
 #pragma once
 
 #include <cstdint>
@@ -19,22 +18,23 @@
 
 namespace tally::sim {
 
+// LogWitness (sim/workload/log_witness.h) passes these requests to the clients, and checks the
+// answers.
+//
+// Use only a few different keys or names in your requests. The clients then conflict more often,
+// which reveals more bugs.
 struct SimpleWorkload {
-  // These functions return the bytes of a random command or query, which must be valid. The result
-  // must depend only on `random`. If you need several random numbers, compute them with draw()
-  // (core/draw.h).
-  //
-  // Let your requests use only a few different keys or names. The clients then conflict more often,
-  // which reveals more bugs.
+  // Returns the bytes of a valid random command. The result must depend only on `random`. If you
+  // need more random numbers, derive them with draw() (core/draw.h).
   std::function<std::string(uint64_t random)> command = {};
+  // The same for a query.
   std::function<std::string(uint64_t random)> query = {};
 
-  // Optional: a second, simpler version of your state machine, written independently. The simulator
-  // checks that the clients got the same replies as this model gives. Only the model's make_new(),
-  // apply() and read() are called.
+  // Optional: a simpler, independent version of your state machine, which computes the expected
+  // replies. Only its make_new(), apply() and read() are called.
   //
-  // Without a model, a second instance of your state machine computes the expected replies. The
-  // simulator then still notices if nodes disagree, but not if they all give the same wrong answer.
+  // The default is a second instance of your state machine. That reveals nodes that disagree, but
+  // not a wrong answer that they all give.
   std::unique_ptr<StateMachine> model = {};
 
   // Optional functions that turn a command, a query or a reply into readable text for the trace.

@@ -20,9 +20,8 @@ std::vector<std::string> words_in(std::string_view text) {
   return words;
 }
 
-// A second implementation of StringMap, against which the simulator checks the answers of the
-// nodes. It deliberately works differently from theirs: it stores all writes in a list, and finds
-// the value of a key by looking for the newest write to this key.
+// A second implementation of StringMap, against which the simulator checks the nodes' answers. It
+// deliberately works in a different way.
 class StringMapModel final : public StringMap {
  public:
   bool apply(LogTime /*time*/, std::string_view command, std::string& reply) override {
@@ -51,6 +50,7 @@ class StringMapModel final : public StringMap {
     return "-";
   }
 
+  // All writes as (key, value), oldest first. The newest write to a key gives its value.
   std::vector<std::pair<std::string, std::string>> written_;
 };
 

@@ -82,14 +82,12 @@ class Workload {
   // Chooses the command that the simulator sends at the end of the run, to test whether the nodes
   // can still commit entries. Stores it in `operation`.
   virtual void choose_probe(ClientOperation& operation) const = 0;
-  // Returns the bytes that the client sends for `operation`, in the format of the state machine.
-  // They are sent as a query if operation.get() is true, and otherwise as a command.
-  //
-  // An implementation can add `id` to a command, in order to recognise the command in the log.
+  // Returns the bytes that the client sends for `operation`: a query if operation.get() is true,
+  // and otherwise a command. A command may include `id`, so that the workload can recognise it in
+  // the log.
   virtual std::string request(const OperationId& id, const ClientOperation& operation) const = 0;
-  // Returns a forged command, which an attacker sends in the client's name while the client
-  // executes `operation`. Correct nodes refuse it. Choose a command that changes the state: if a
-  // buggy node executes it, later answers are wrong, and judge() detects the bug.
+  // Returns a command that an attacker sends in the client's name during `operation`. Choose one
+  // that changes the state, so that judge() sees wrong answers if a buggy node executes it.
   virtual std::string forged_command(const ClientOperation& operation) const = 0;
 
   // ---- Judging the answers
@@ -97,11 +95,10 @@ class Workload {
   // Called for each entry of the log, in the order of the log, when the first node commits it.
   virtual void on_commit(const Entry& entry) { static_cast<void>(entry); }
   // Records how an operation has ended. Called once for each operation that was sent, at the latest
-  // at the end of the run.
+  // when the run ends.
   //
-  // Returns the operation's status for the statistics of the run. This is normally `ending.status`,
-  // but the workload may correct it. For example, kOk becomes kRejected if the reply shows that an
-  // increment was refused.
+  // Returns the status for the run's statistics: normally `ending.status`, but for example
+  // kRejected if the reply shows that an increment was refused.
   virtual Operation::Status record(const OperationId& id, const ClientOperation& operation,
                                    Ending ending) = 0;
   // Called once, after the run. Checks the answers to all recorded operations, and reports wrong

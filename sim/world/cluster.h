@@ -1,9 +1,7 @@
-// Cluster is the interface through which the simulator works with the system that it tests. It
-// provides the hosts and the checks (oracles). It also decides, for example, whether a node accepts
-// a peer's messages, and which step of a membership change comes next.
+// Cluster is the simulator's interface to the system under test. It provides the hosts and the
+// checks (oracles).
 //
-// There are two implementations: TallyCluster for Tally's own nodes, and ForeignCluster for any
-// other system. To simulate a system of your own, use the interface in sim/foreign/system.h.
+// To simulate a system of your own, use the interface in sim/foreign/system.h.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +13,7 @@
 
 namespace tally::sim {
 
+// TallyCluster implements this for Tally's own nodes, and ForeignCluster for any other system.
 class Cluster {
  public:
   virtual ~Cluster() = default;
@@ -28,21 +27,20 @@ class Cluster {
   // the simulator can check only the answers that the clients get.
   virtual bool has_status() const = 0;
 
-  // Returns true if the node on this host may receive the message, which has just arrived. Returns
-  // false if a real node would have refused the sender's connection. For example, a real node
-  // refuses a peer whose disk was wiped, because that peer has forgotten its votes and its log.
+  // Returns false if the host must discard an arriving message, because a real node would have
+  // refused the sender's connection. For example, a peer with a wiped disk is refused, because it
+  // has forgotten its votes and its log.
   virtual bool admit(const Host& /*host*/, const Packet& /*packet*/, VirtualTime /*sent_at*/) {
     return true;
   }
   // Called each time that the host's node has run, to check that the node has broken no rule.
   virtual void after_step(Host& host) = 0;
 
-  // ---- Changes of the members
+  // ---- Changes of the members. The simulator treats them as faults (CHANGE_MEMBERS or NEW_DISK).
 
-  // Returns the list of members for the next step of a membership change, or nullopt if the change
-  // is complete. The caller then asks `leader` to switch to this list. The simulator treats a
-  // membership change as a fault (CHANGE_MEMBERS or NEW_DISK), and calls this repeatedly while the
-  // fault lasts. `targets` are the hosts that should become voters.
+  // Returns the list of members that `leader` should switch to next, or nullopt if the change is
+  // complete. `targets` are the hosts that should become voters. Called repeatedly while `fault`
+  // lasts.
   virtual std::optional<std::vector<Member>> next_members(
       const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const = 0;
   // Returns true if `host` must get an empty disk before `leader` can add it to the group. For
@@ -61,12 +59,11 @@ class Cluster {
 
   // ---- Local reads: reads by a client that runs in the same process as a node
 
-  // A local client runs in the same process as a node, and reads from that node.
-  // start_local_reads() starts these clients when the run begins. stop_local_reads() stops them
-  // when the simulator stops injecting faults. finish_local_reads() submits their answers for
-  // checking after the last event.
+  // Starts these clients when the run begins.
   virtual void start_local_reads() {}
+  // Stops these clients when the simulator stops injecting faults.
   virtual void stop_local_reads() {}
+  // Submits the clients' answers for checking, after the last event.
   virtual void finish_local_reads() {}
   // Begins the next read of the client that shares a process with the node on `host`. Returns the
   // request to pass to the node, or nullopt if the client has nothing to read.

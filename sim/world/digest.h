@@ -28,28 +28,23 @@ class Digest {
   // The number of events between two checkpoints. A checkpoint is a saved hash of the run so far,
   // and is used to compare two runs.
   static constexpr uint64_t kCheckpointInterval = 64;
-  // The maximum number of hash samples that are saved, so that long runs do not need too much
-  // memory. One sample is taken after each event: the low 16 bits of the hash of all events so far.
-  // Comparing the samples of two runs shows where they begin to differ.
+  // At most this many marks (see the top of this file) are saved, so that long runs do not need too
+  // much memory.
   static constexpr size_t kMarkCountMax = 100'000;
 
-  // Adds one value to the digest. This happens dozens of times in each event, so for speed the
-  // function does only one multiplication. The factor is odd, because multiplying by an odd number
-  // never turns two different 64-bit values into the same one.
+  // Adds one value to the digest. This runs dozens of times per event, so it multiplies only once.
+  // The factor is odd, so that different values never give the same product.
   void fold(uint64_t word) { state_ = (std::rotl(state_, 29) ^ word) * 0x9e3779b97f4a7c15ULL; }
   void fold(std::string_view bytes) { fold(XXH3_64bits(bytes.data(), bytes.size())); }
   // Adds every field of the message to the digest.
   void fold(const Message& message);
 
-  // Call this after adding all values of an event to the hash. `event` is the event's number,
-  // counted from 1.
-  //
-  // Also saves samples of the hash, which show where two runs begin to differ: the low 16 bits
-  // after each event (marks()), and the whole hash after every 64th event (checkpoints()).
+  // Call this after adding all values of an event. `event` is the event's number, counted from 1.
   void end_event(uint64_t event) {
     // Mix the bits well. The sample that is saved below keeps only the low 16 bits of `value_`, and
     // a change in any bit of `state_` should show up in the sample.
     value_ = draw(state_, event);
+    // Save samples of the hash, which show where two runs begin to differ.
     if (event % kCheckpointInterval == 0) checkpoints_.push_back(value_);
     if (marks_.size() < kMarkCountMax) marks_.push_back(static_cast<uint16_t>(value_));
   }

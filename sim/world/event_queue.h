@@ -1,11 +1,7 @@
 // EventQueue holds the pending events of a simulated run and its virtual time.
 //
-// Events are handled in the order of their times. Events with the same time are handled in the
-// order in which they were pushed. Nothing else influences the order, so repeating a run always
-// gives the same order of events.
-//
-// An event is a small plain value. It does not contain a message or a disk call, but the number
-// under which SimNetwork or SimDisk stores that message or call.
+// Events are handled in time order, and events with the same time in the order in which they were
+// pushed. So repeating a run always gives the same order.
 #pragma once
 
 #include <algorithm>
@@ -85,15 +81,16 @@ enum class EventKind : uint8_t {
   kFaultStep,
   // A fault ends. `a` is the fault's position in the plan.
   kFaultEnd,
-  // The simulator checks whether the current phase of the run is over. The first phase injects
-  // faults, and ends with this event. In the second phase, the nodes must make progress within time
-  // limits, and this event occurs when a limit is reached. The fields `who` and `a` are unused.
+  // A time limit is reached: either the end of the phase that injects faults, or a later deadline
+  // by which the nodes must make progress. `who` and `a` are unused.
   kPhase,
   // A client that runs in the same process as a node begins its next read (see LocalReads). `who`
   // is the node's host. The field `a` is unused.
   kLocalRead,
 };
 
+// An event is a small plain value. It refers to a message or a disk call only by the number under
+// which SimNetwork or SimDisk stores it.
 struct Event {
   VirtualTime at;
   // 1 for the first event that was pushed, 2 for the second, and so on. Events with the same time

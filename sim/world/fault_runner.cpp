@@ -17,10 +17,8 @@ bool contains(const std::vector<Value>& values, Value value) {
   return std::find(values.begin(), values.end(), value) != values.end();
 }
 
-// If the fault names a node by its role, such as "the leader", returns a text for the trace that
-// lists the actual nodes. Otherwise, returns an empty string. For example, a network partition
-// between the leader and its followers may give " (n1 / n2, n3)". The slash separates the two
-// sides.
+// If the fault names nodes by role, such as "the leader", returns the actual nodes as text for the
+// trace. Otherwise returns an empty string.
 std::string roles_text(const Fault& fault, const std::vector<uint32_t>& targets,
                        const std::vector<uint32_t>& peers) {
   std::string text;
@@ -29,6 +27,7 @@ std::string roles_text(const Fault& fault, const std::vector<uint32_t>& targets,
     for (const Target& target : *side) any_role |= target.has_role();
   }
   if (!any_role) return {};
+  // A slash separates the two sides of a network fault, as in " (n1 / n2, n3)".
   for (const auto* side : {&targets, &peers}) {
     if (side == &peers && !peers.empty()) text += " / ";
     for (const uint32_t number : *side) {
@@ -390,16 +389,13 @@ void FaultRunner::tell_peers(const Host& gone, const std::vector<uint32_t>& peer
   }
 }
 
-// Damages the host's disk. Some kinds of fault take the host down first. Returns true if data was
-// damaged or the host was taken down.
-//
-// Does nothing if the hosts with intact disks would no longer be a quorum, unless the parameter
-// `faults.damage_majority` allows this.
+// Damages the host's disk. Returns true if data was damaged, or if the fault took the host down.
 bool FaultRunner::damage(const Fault& fault, Host& host) {
   std::vector<NodeId> intact;
   for (const auto& other : env_.hosts) {
     if (other.get() != &host && !other->is_damaged()) intact.push_back(other->id());
   }
+  // The hosts with intact disks must remain a quorum, unless `faults.damage_majority` is set.
   const bool keeps_quorum_intact = env_.params.faults().damage_majority() == 0;
   if (keeps_quorum_intact && !env_.oracles.are_quorum(intact)) return false;
   const bool is_lost = fault.kind() == NEW_DISK;
@@ -411,13 +407,13 @@ bool FaultRunner::damage(const Fault& fault, Host& host) {
   return true;
 }
 
-// Asks the current leader to hand leadership over to the node `to`. If the fault's target is the
-// role LEADER, `to` is ignored, and the leader chooses its own successor. Returns false if there is
-// no leader, if the leader is paused, or if the successor is already the leader.
+// Asks the current leader to hand leadership over to `to`. Returns false if there is no leader, if
+// it is paused, or if it would be its own successor.
 bool FaultRunner::transfer(const Fault& fault, const Host& to) {
   const Host* leads = leader_of(env_.hosts);
   if (leads == nullptr || leads->state() != Host::State::kUp) return false;
   NodeId successor = to.id();
+  // If the fault's target is the role LEADER, ignore `to` and let the leader choose.
   if (lets_leader_choose(fault)) {
     // If the simulated system cannot choose a successor itself, take the node with the next number.
     const Host& next = *env_.hosts[(leads->number() + 1) % env_.hosts.size()];
@@ -500,18 +496,17 @@ bool FaultRunner::acts_on(size_t position, uint32_t number) const {
 // Returns true if the host `number` must stay down because of the fault env_.plan[position].
 bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   const Fault& fault = env_.plan[position];
-  // A fault that has stopped the node at a disk call (`hit`) keeps the node down until the fault
-  // ends. This does not apply to:
-  // - A fault with an `ordinal`, such as "crash at the third sync". The node restarts at once.
-  // - A MESSAGES fault. It sets `hit` when it affects a message, but never stops a node.
+  // After a fault with an ordinal, such as "crash at the third sync", the node restarts at once. A
+  // MESSAGES fault never stops a node, although it sets `hit`.
   const bool ends_by_itself = fault.has_ordinal() || fault.kind() == MESSAGES;
+  // Any other fault that has stopped the node at a disk call (`hit`) keeps it down until the fault
+  // ends.
   const bool down = takes_down(fault) || (ongoing_[position].hit && !ends_by_itself);
   return down && acts_on(position, number);
 }
 
 // Applies all active faults to the host's disk. If several faults slow the disk down or limit its
-// space, the most severe one wins. A fault that has already caused its crash or its failed sync is
-// skipped, because such a fault acts only once.
+// space, the most severe one wins.
 void FaultRunner::set_disk_faults(Host& host) {
   Host::DiskFaults faults;
   Host::CrashPoints points;
@@ -519,6 +514,7 @@ void FaultRunner::set_disk_faults(Host& host) {
     const Fault& fault = env_.plan[position];
     const Ongoing& ongoing = ongoing_[position];
     if (!acts_on(position, host.number())) continue;
+    // A crash or a failed sync happens only once per fault, so those cases below check `hit`.
     if (fault.kind() == SLOW_DISK) {
       faults.slowdown = std::max(faults.slowdown, static_cast<uint32_t>(fault.factor()));
     } else if (fault.kind() == CRASH_POINT && !ongoing.hit) {
@@ -579,10 +575,10 @@ void FaultRunner::after_node_end(Host& host, Host::End end) {
     count_fired(position);
     if (fault.has_ordinal()) env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
-  // Restart a node that has stopped by itself, for example after a failed sync. Normally, a node is
-  // restarted when the fault that stopped it ends, but that fault may have ended already. This
-  // restart does nothing if an active fault still keeps the node down.
+  // Restart a node that has stopped by itself, for example after a failed sync. The end of the
+  // fault normally does this, but the fault may be over already.
   if (end == Host::End::kStopped) {
+    // This event does nothing if an active fault still keeps the node down.
     env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
   set_disk_faults(host);

@@ -1,9 +1,7 @@
-// FaultRunner executes the fault plan of a run. It decides when each fault begins, and finds the
-// hosts that the plan describes by their roles, such as "the leader". It then applies the fault to
-// these hosts and their links until the fault ends.
+// FaultRunner executes the fault plan of a run. It decides when each fault begins and which hosts
+// it hits, such as the current leader. It then applies the fault until it ends.
 //
-// FaultRunner uses no random numbers. Everything random about a fault was decided before the run
-// began.
+// FaultRunner uses no random numbers: all random choices were made before the run began.
 #pragma once
 
 #include <array>
@@ -77,9 +75,8 @@ class FaultRunner {
 
   // Starts a node on the host, if the host is down and no active fault prevents the start.
   void start_node(Host& host);
-  // Call this after the host's node has run. `end` says whether the node has stopped by itself, or
-  // has had a simulated crash during a disk operation. If so, this function records which faults
-  // caused this, and makes sure that the node will be restarted. It does nothing if `end` is kNone.
+  // Call this after the host's node has run. If the node has crashed or stopped (`end` is not
+  // kNone), records which faults caused this, and makes sure that the node will be restarted.
   void after_node_end(Host& host, Host::End end);
 
   // For each FaultKind, the number of faults of this kind that had an effect.
@@ -118,9 +115,8 @@ class FaultRunner {
     // How many more trace events of the awaited kind (the field `note`) must occur before the fault
     // begins.
     uint64_t notes_left = 0;
-    // The number of the host on which the fault's start condition came true, if there is one. For
-    // example, if the fault waits for an election, this is the new leader's host. A scenario can
-    // aim the fault at this host by writing SUBJECT as the target.
+    // The host on which the fault's start condition came true, if any, such as the winner of an
+    // awaited election. A scenario refers to this host as the target SUBJECT.
     std::optional<uint32_t> subject;
     // The hosts that the fault acts on. Set when the fault begins.
     std::vector<uint32_t> targets;

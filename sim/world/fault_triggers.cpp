@@ -30,9 +30,8 @@ void FaultRunner::schedule() {
   }
 }
 
-// Called when a node reports a note, which is a trace event such as `became_leader`. A fault may
-// wait for a number of such notes, for example for the third election. This function counts the
-// note for each waiting fault. A fault that has seen enough notes is queued to begin.
+// Counts a note (a trace event such as `became_leader`) for each fault that waits for such notes.
+// For example, a fault may wait for the third election.
 void FaultRunner::count_note(const Host& host, NoteKind kind) {
   for (size_t position = 0; position < ongoing_.size(); ++position) {
     Ongoing& ongoing = ongoing_[position];
@@ -46,15 +45,15 @@ void FaultRunner::count_note(const Host& host, NoteKind kind) {
     }
     ongoing.subject = host.number();
     if (--ongoing.notes_left == 0) {
+      // The fault has seen enough notes, so queue it to begin.
       disarm(position);
       due_.push_back(position);
     }
   }
 }
 
-// Checks the faults that are waiting for a condition such as "node 2 leads". If the condition is
-// true now, adds the fault to due_, so that it will begin. If the fault's deadline has passed,
-// cancels the fault. Called after each event while there are such faults.
+// Checks the faults that wait for a condition such as "node 2 leads". Called after each event while
+// there are such faults.
 void FaultRunner::check_conditions() {
   if (stopped_) return;
   for (size_t position = 0; position < ongoing_.size(); ++position) {
@@ -64,6 +63,7 @@ void FaultRunner::check_conditions() {
     if (trigger.has_deadline_ms() && env_.queue.now() > VirtualTime(ms(trigger.deadline_ms()))) {
       give_up(position, "not by its deadline");
     } else if (holds(position)) {
+      // The condition is true now, so queue the fault to begin.
       disarm(position);
       due_.push_back(position);
     }
@@ -104,10 +104,9 @@ void FaultRunner::give_up(size_t position, const std::string& reason) {
                                  trigger_text(fault.trigger()), reason));
 }
 
-// Returns true if the condition that triggers this fault is met now. If the condition is about one
-// host, such as the leader, also stores this host in Ongoing::subject.
-// REQUIRES: the condition is a state, such as "node 2 leads". Faults that are triggered by a trace
-// event are handled by count_note() instead.
+// Returns true if the fault's start condition is met now. If the condition is about one host,
+// stores that host in Ongoing::subject.
+// REQUIRES: the condition is a state, such as "node 2 leads", and not a trace event.
 bool FaultRunner::holds(size_t position) {
   const Condition& condition = env_.plan[position].trigger().when();
   Ongoing& ongoing = ongoing_[position];
@@ -141,6 +140,7 @@ bool FaultRunner::holds(size_t position) {
       }
       return false;
     }
+    // count_note() handles trace events.
     case Condition::kNote:
     case Condition::WHICH_NOT_SET: return false;
   }

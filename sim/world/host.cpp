@@ -133,17 +133,15 @@ bool Host::on_disk(uint64_t operation) {
   return request_wake();
 }
 
-// Lets the node handle the input that has just arrived. The node runs at once if the parameter
-// `grouping_us` is 0. Otherwise, it runs after a random delay of up to `grouping_us`, so that more
-// input can collect.
-//
-// Returns true if the node ran at once and has not stopped or crashed.
+// Lets the node handle newly arrived input, now or a little later. Returns true if the node ran at
+// once and has not stopped or crashed.
 bool Host::request_wake() {
   if (crashing_ || !has_node()) return end_callback();
   const int64_t grouping_us = env_.params.raft().grouping_us();
   if (grouping_us == 0) return wake_node();
   if (wake_pending_) return false;
   wake_pending_ = true;
+  // Wake the node after a random delay of up to `grouping_us`, so that more input can collect.
   const uint64_t key = draw_key(env_.params.steady_ms(), env_.queue.now(), ++wake_count_);
   const uint64_t bits = draw(seed_, static_cast<uint64_t>(Stream::kGrouping), number_, key);
   const uint64_t after = scale(bits, static_cast<uint64_t>(us(grouping_us).count()));
@@ -162,13 +160,12 @@ bool Host::wake_node() {
 bool Host::end_callback() {
   if (state_ == State::kDown) return false;
   if (crashing_ || !has_node()) {
-    // `crashing_` means that the simulator has injected a crash during one of the node's disk
-    // calls. That crash is a power loss, which may destroy unsynced writes. Otherwise the node has
-    // stopped by itself. Then only its process ends, and unsynced writes are kept.
     end_ = crashing_ ? End::kCrashPoint : End::kStopped;
     if (crashing_) {
+      // The simulator has cut the power during a disk call. Unsynced writes may be lost.
       crash();
     } else {
+      // The node has stopped by itself. Only its process ends, so unsynced writes are kept.
       kill();
     }
     return false;
@@ -198,17 +195,13 @@ void Host::set_deadline(Time deadline) {
 }
 
 // Makes sure that a timer event is scheduled at or before the node's deadline.
-//
-// Nodes postpone their deadlines so often that a new event for each change would fill the queue. So
-// a postponement leaves the old event in place. That event then fires too early, and on_timer()
-// calls this function again to schedule a later one.
 void Host::rearm() {
   if (deadline_ == kNever) return;
-  // If an event is already scheduled before the deadline, keep it: when it fires, on_timer() will
-  // schedule the next one. This check is only a shortcut that avoids the slow division in
-  // first_at_or_after().
+  // This shortcut for the check below avoids the slow division in first_at_or_after().
   if (timer_at_ != VirtualTime::max() && local(timer_at_) < deadline_) return;
   const VirtualTime at = std::max(first_at_or_after(deadline_), env_.queue.now());
+  // Keep an earlier event: when it fires, on_timer() schedules the next one. Nodes postpone their
+  // deadlines so often that a new event for each change would fill the queue.
   if (at >= timer_at_) return;
   timer_at_ = at;
   env_.queue.push(at, EventKind::kTimer, number_, ++timer_generation_);

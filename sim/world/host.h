@@ -111,18 +111,15 @@ class Host : public tally::Clock, private SimDiskHost {
   // Stores a copy of the disk's current content. The simulated fault OLD_COPY later replaces the
   // content of the disk with this copy, as if somebody had restored an old backup.
   void copy_disk() { copy_ = disk_.copy(); }
-  // Returns true if the disk was damaged and the node has not recovered yet. The node has recovered
-  // when all of the following are true:
-  // - It has restarted and finished any repair of its log.
-  // - If the disk lost a write: the log has grown back to its old length.
-  // - If the disk was replaced: the group has made the node a voter again.
+  // Returns true if the disk was damaged and the node has not recovered yet. To recover, the node
+  // must restart and finish any repair of its log. It must also regain any lost log entries and,
+  // after a disk replacement, become a voter again.
   bool is_damaged() const { return damage_shows_at_ != 0; }
   // Returns true if this host has got a new, empty disk (the fault NEW_DISK), and its node is not a
   // voter again yet. Such a node does not count towards a quorum.
   virtual bool is_replaced() const { return false; }
-  // Looks up this host's node in `members`. Returns null if the node is not a member. This default
-  // implementation compares only the id. TallyHost overrides it, because Tally treats a node with a
-  // replaced disk as a different member, even though the id stays the same.
+  // Returns this host's node in `members`, or null if it is not a member. An override may compare
+  // more than the id: in Tally, a node with a replaced disk is a different member.
   virtual const Member* find_in(const Members& members) const { return members.find(id()); }
   // Returns true if this host has a node, and that node is not waiting for the leader to repair its
   // damaged log. Only such nodes can form a quorum.
@@ -147,9 +144,9 @@ class Host : public tally::Clock, private SimDiskHost {
   // REQUIRES: this host has had such a crash.
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
-  // Each of the following functions passes an event to the node. The node may run at once, or later
-  // to handle several events together. The function returns true if the node ran at once and is
-  // still up afterwards. last_notes() then says what the node did.
+  // The following functions pass an event to the node, which may handle it later, together with
+  // others. They return true if the node ran at once and is still up. last_notes() then says what
+  // it did.
 
   bool on_deliver(Packet&& packet);
   bool on_timer(uint64_t generation);
@@ -223,9 +220,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Returns what the node reported when it last ran, such as "became leader". These reports appear
   // in the trace.
   virtual const std::vector<Note>& last_notes() const = 0;
-  // Returns a text for the trace that says what the node did when it last ran. `causes` says why
-  // the node ran, for example which message it received. The trace prints `causes` on the same
-  // line, so the returned text need not repeat it.
+  // Describes for the trace what the node did when it last ran. The text need not repeat `causes`
+  // (why the node ran), which is printed on the same line.
   virtual std::string step_text(const std::string& causes) const = 0;
 
   // Returns the current time on this host's own clock, which may be wrong.
@@ -257,9 +253,8 @@ class Host : public tally::Clock, private SimDiskHost {
   const HostEnv env_;
   SimDisk disk_;
   std::string refusal_;
-  // The number of the start at which the node can notice that its disk is damaged. For example, if
-  // the disk is damaged after the node's 2nd start, this is 3. Until then, the node may look
-  // healthy. 0 if the disk is undamaged, or if the node has recovered from the damage.
+  // A node may not notice disk damage until it restarts. This is the value that start_count() will
+  // have after that restart. It is 0 if there is no damage, or the node has recovered.
   uint64_t damage_shows_at_ = 0;
   // An old copy of the disk, made by copy_disk(). A fault of kind OLD_COPY later puts it back. A
   // fault of kind NEW_DISK discards it, because the host then runs a new node, to which the copy
@@ -290,18 +285,16 @@ class Host : public tally::Clock, private SimDiskHost {
   Duration clock_offset_;
   State state_ = State::kDown;
   uint64_t start_count_ = 0;
-  // The seed for the random behaviour of this host: disk delays, the effects of crashes, election
-  // timeouts and wake-up delays. set_seed() can replace it during a run. Values that must never
-  // change, such as the id of a data directory, use HostEnv::seed instead.
+  // The seed for disk delays, the effects of crashes, election timeouts and wake-up delays. It can
+  // change during a run, so fixed values such as a data directory's id use HostEnv::seed instead.
   uint64_t seed_;
 
   // The time at which the node's timer should expire, on this host's own clock.
   Time deadline_ = kNever;
   // The virtual time of the scheduled timer event, or VirtualTime::max() if none is scheduled.
   VirtualTime timer_at_ = VirtualTime::max();
-  // Moving the timer to an earlier time schedules a new event, but leaves the old one in the queue.
-  // So each timer event gets a serial number, and only the newest event is valid. This is the
-  // serial number of that event.
+  // The serial number of the newest timer event, which is the only valid one. Moving the timer to
+  // an earlier time leaves the old event in the queue.
   uint64_t timer_generation_ = 0;
   // True if a wake-up of the node (an event of kind kWake) is already scheduled. New input then
   // needs no further wake-up, because the node handles all waiting input at once.

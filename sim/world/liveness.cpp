@@ -12,8 +12,7 @@ namespace {
 // election timeout. After this time, the run fails.
 constexpr int64_t kProgressTimeouts = 20;
 // How long the leader must stay in office at the end of a run, in multiples of the longest election
-// timeout. There is no reason for an election during this time: all faults are over, and the
-// running nodes have the same log and state.
+// timeout.
 constexpr int64_t kStayTimeouts = 3;
 // When all healed nodes have the same log and the same state, the voter with the highest priority
 // must become the leader within this time. The unit is the longest possible election timeout, which
@@ -85,9 +84,8 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  // Check whether the undamaged nodes can elect a leader. are_quorum() alone is too strict: it
-  // requires a majority in every node's list of members, even in the outdated list of a removed
-  // node. So it is also enough if some candidate could win an election (are_able()).
+  // Can the undamaged nodes elect a leader? are_quorum() alone is too strict, because it demands a
+  // majority even in a removed node's outdated list of members. So are_able() is enough, too.
   if (env_.oracles.are_quorum(whole) || are_able()) {
     // A node that has lost its term and vote can be repaired only with the help of all other nodes.
     // `all` is true if every node takes part in this phase, and only one of them is damaged.
@@ -117,6 +115,7 @@ void LivenessPhase::set_goal(Goal goal) {
   if (goal == Goal::kServe) ask_for_increment();
   deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
   if (goal == Goal::kStay) {
+    // All faults are over and the nodes are equal, so there is no reason for another election.
     if (!equal_since_) equal_since_ = env_.queue.now();
     const Host* leads = leader();
     leader_ = leads->id();
@@ -128,10 +127,10 @@ void LivenessPhase::set_goal(Goal goal) {
 }
 
 // Schedules a check at `deadline_`, and records how far the nodes have got, so that later progress
-// can be noticed. Log entries that are appended from now on will not count as progress. Each retry
-// of a client appends an entry, so even a stuck cluster would otherwise seem to make progress.
+// can be noticed.
 void LivenessPhase::wait_for_work() {
   env_.queue.push(deadline_, EventKind::kPhase, 0);
+  // Entries that are appended from now on will not count as progress (see work_done()).
   work_end_ = LogIndex(0);
   for (const uint32_t number : healed_) {
     const Host& host = *env_.hosts[number];
@@ -173,25 +172,26 @@ void LivenessPhase::ask_for_increment() {
 }
 
 void LivenessPhase::see_note(const Host& host, const Note& note) {
+  // A request to take over as leader, so soon after the faults, may excuse a change of leader.
   if (note.kind == NoteKind::transfer_received && env_.queue.now() < begun_at_ + timeout_max()) {
     is_old_transfer_ = true;
   }
   if (note.kind != NoteKind::snapshot_piece_received) return;
+  // Receiving a piece of a snapshot counts as progress.
   uint64_t& piece = pieces_[host.number()];
   piece = std::max(piece, note.a);
 }
 
 // Returns a number that grows while the nodes make progress. It counts the log entries that they
 // have stored, committed and applied, and the snapshot pieces that they have received.
-//
-// Entries after the index work_end_ are newly appended, and do not count. Otherwise a client's
-// useless retries would look like progress, because each retry appends an entry.
 uint64_t LivenessPhase::work_done() const {
   uint64_t done = 0;
   for (const uint32_t number : healed_) {
     done += pieces_[number];
     if (!env_.hosts[number]->has_node()) continue;
     const NodeStatus node = env_.hosts[number]->status();
+    // Ignore entries after work_end_. Each retry of a client appends an entry, so even a stuck
+    // cluster would otherwise seem to make progress.
     done += std::min(node.durable_index, work_end_).value() +
             std::min(node.commit_index, work_end_).value() +
             std::min(node.applied_index, work_end_).value();
@@ -209,11 +209,10 @@ void LivenessPhase::after_event() {
   deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
 }
 
-// Returns the host of the leader with the highest term, or null if no node leads. Ignores the hosts
-// that the simulator has stopped for the rest of the run (those not in healed_). Their status is
-// out of date, and may still say "leader".
+// Returns the host of the leader with the highest term, or null if no healed node leads.
 const Host* LivenessPhase::leader() const {
   const Host* found = nullptr;
+  // Skip the frozen hosts. Their status is out of date, and may still say "leader".
   for (const uint32_t number : healed_) {
     const Host& host = *env_.hosts[number];
     if (!host.has_node() || !host.status().is_leader()) continue;
@@ -257,14 +256,10 @@ bool LivenessPhase::are_equal() const {
   });
 }
 
-// Returns true if Raft could elect a leader among the nodes that the simulator has reconnected and
-// restarted. If it could not, a lack of progress is not a violation.
-//
-// Some candidate must be able to get the votes of a quorum. A node can vote for a candidate if:
-// - the node is running, and is not repairing a damaged log,
-// - the two can reach each other, and
-// - the candidate's log is at least as up to date as the node's.
+// Returns true if the healed nodes could elect a leader. If they could not, a lack of progress is
+// not a violation.
 bool LivenessPhase::are_able() const {
+  // Look for a candidate that could get the votes of a quorum.
   for (const uint32_t candidate : healed_) {
     if (!env_.hosts[candidate]->has_whole_node()) continue;
     const NodeStatus log = env_.hosts[candidate]->status();
@@ -272,6 +267,7 @@ bool LivenessPhase::are_able() const {
     if (members.list().empty()) continue;
     std::vector<NodeId> voters;
     for (const uint32_t voter : healed_) {
+      // A node cannot vote while it is down or repairing a damaged log.
       if (!env_.hosts[voter]->has_whole_node()) continue;
       const NodeStatus other = env_.hosts[voter]->status();
       const bool linked = voter == candidate || (!env_.network.is_cut(candidate, voter) &&
@@ -286,11 +282,8 @@ bool LivenessPhase::are_able() const {
   return false;
 }
 
-// Returns true if the leader is busy rather than stuck: it has committed new entries while we were
-// waiting, and still has more to commit. The caller then grants extra time, but only once.
-//
-// Such a backlog builds up when clients keep repeating their requests. It can make a correct
-// cluster miss its deadline.
+// Returns true if the leader is busy rather than stuck: it has committed new entries during the
+// wait, and still has more to commit.
 bool LivenessPhase::has_backlog() const {
   const Host* leads = leader();
   if (leads == nullptr) return false;
@@ -323,6 +316,8 @@ void LivenessPhase::on_deadline() {
     return;
   }
   if (goal_ != Goal::kStay) {
+    // Clients that keep repeating their requests can build up a backlog that makes a correct
+    // cluster miss its deadline. So a backlog earns extra time, but only once.
     if (give_up_on_left_behind() ||
         (has_backlog() && !std::exchange(has_waited_for_backlog_, true))) {
       deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;

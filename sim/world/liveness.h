@@ -52,22 +52,17 @@ class LivenessPhase {
   };
   explicit LivenessPhase(const Env& env);
 
-  // Begins the last phase of a run, which checks that the cluster works again once the faults are
-  // over. The nodes whose ids are in `healed` are restarted or resumed if necessary, and must then
-  // make progress.
+  // Begins the phase. Restarts or resumes the nodes whose ids are in `healed`, if necessary. These
+  // nodes must then make progress.
   // REQUIRES: FaultRunner::stop() and SimNetwork::heal() were called.
   void begin(const std::vector<int64_t>& healed);
-  // Call this for each event that a node reports during this phase. Two kinds of events matter:
-  // - The node has received a piece of a snapshot. This counts as progress.
-  // - The node was asked to take over as leader. This may excuse a change of leader.
+  // Call this for each event that a node reports during this phase.
   void see_note(const Host& host, const Note& note);
-  // Call this after each event of this phase. The nodes must reach a series of goals, such as all
-  // following one leader. If they have reached the current goal, this function sets the next one.
-  // If they have only made progress towards it, the function extends their deadline.
+  // Call this after each event of this phase. Sets the next goal if the nodes have reached the
+  // current one, or extends the deadline if they have only made progress.
   void after_event();
-  // Call this for each event of kind kPhase. Such an event marks the deadline by which the nodes
-  // must reach a goal, such as committing a client's command. This function decides whether the
-  // nodes get more time, have passed, or have failed.
+  // Call this for each kPhase event, which marks the deadline of a goal. Decides whether the nodes
+  // have passed, have failed, or get more time.
   void on_deadline();
 
   // Returns true if this last phase of the run has ended. Either the nodes have shown that they
@@ -108,9 +103,8 @@ class LivenessPhase {
   // True if the nodes were already given extra time to make progress, because the leader had a
   // backlog of requests (see has_backlog()). This is allowed only once.
   bool has_waited_for_backlog_ = false;
-  // True if a node was asked to take over as leader just after the faults had ended. Normally, the
-  // run fails if the leader changes without a fault. But this handover may be a late effect of an
-  // earlier fault, so one change of leader is allowed.
+  // True if a node was asked to take over as leader just after the faults ended. A fault may still
+  // have caused this, so one change of leader does not fail the run.
   bool is_old_transfer_ = false;
   VirtualTime begun_at_{};
   // The hosts that the simulator has reconnected and restarted for this last phase of the run. They
@@ -120,9 +114,8 @@ class LivenessPhase {
   // - Usually, the nodes must make progress by this time. Whenever they do, it is moved later.
   // - If the goal is kStay, the current leader must remain the leader until this time.
   VirtualTime deadline_{};
-  // The highest log index that any node in healed_ had when wait_for_work() was last called.
-  // Storing, committing or applying an entry counts as progress only up to this index. Each retry
-  // of a client appends an entry, so even a stuck cluster would otherwise seem to make progress.
+  // Only log entries up to this index count as progress (see work_done()). It is the highest index
+  // that any healed node had at the last call of wait_for_work().
   LogIndex work_end_;
   // The highest value that work_done() has returned during the current wait. That function counts
   // stored, committed and applied entries, and received snapshot pieces. So a higher value means
@@ -137,9 +130,9 @@ class LivenessPhase {
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // When all running nodes first had the same log and state, or nullopt if that has not happened
-  // yet. From then on, no voter needs to catch up before it can lead. So the time limit for handing
-  // leadership over to a voter with a higher priority starts then.
+  // When the healed nodes first had the same log and state, or nullopt until then. The time limit
+  // for handing over to a voter with a higher priority starts here, because no voter has to catch
+  // up any more.
   std::optional<VirtualTime> equal_since_;
 };
 

@@ -230,15 +230,15 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   }
   const auto* response = std::get_if<ClientResponse>(&packet.message);
   if (response == nullptr || response->outcome != Outcome::kOk) return;
+  // The answer gets no line of its own. It joins the next line that step() writes for this node.
   Pending& node = pending(packet.from.value() - 1);
   const std::string request = request_of(packet);
   std::string text = fmt::format("answers {}: {}", to, value_in(*response, workload_));
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
-  // Record whether the node has answered a read from its own data, so that the trace can show this.
-  // The node may instead be passing on the leader's answer. In that case, the text about the
-  // messages that it has just received (`causes`) contains "to <request>".
+  // Record whether the node has answered a read from its own data. If it is only passing on the
+  // leader's answer, that answer appears in `causes` as "to <request>".
   node.read |=
       request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
 }

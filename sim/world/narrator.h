@@ -1,7 +1,5 @@
-// Narrator writes the trace of a run as text for people to read.
-//
-// Each line describes one thing that happened: the time, the node, and "cause -> effect". The
-// narrator has no influence on the run. If no trace is wanted, it costs almost nothing.
+// Narrator writes the trace of a run as text for people to read. Each line gives the time, the
+// node, and "cause -> effect".
 #pragma once
 
 #include <cstdint>
@@ -31,6 +29,7 @@ std::string ms_text(int64_t ns);
 // Returns a line of a trace as people see it: the time, `who` and `text`, each in its own column.
 std::string trace_line(VirtualTime at, std::string_view who, std::string_view text);
 
+// The narrator has no influence on the run. If no trace is wanted, it costs almost nothing.
 class Narrator {
  public:
   // Creates a narrator that passes each line of the trace to `reader` and records it in `story`.
@@ -72,11 +71,8 @@ class Narrator {
   // if a CHECK failed later, the trace would wrongly blame the node that ran last.
   void end_event() { acting_ = kNobody; }
 
-  // Call this when a node or client has sent a message. What appears in the trace depends on the
-  // message:
-  // - A request from a client gets its own line.
-  // - A successful answer from a node is added to the next line that step() writes for that node.
-  // - Other messages, including requests that a node forwards, add nothing.
+  // Call this when a node or client has sent a message. Only requests from clients and successful
+  // answers from nodes are added to the trace.
   void sent(VirtualTime at, const Packet& packet);
   // Call this for every message that has arrived or was lost. It prints nothing. It only stores the
   // message in `story_`, from which reports about the run are made later.
@@ -95,12 +91,10 @@ class Narrator {
   // unusually late answer, it is the time that the answer has spent in the network.
   void client_receives(VirtualTime at, const Packet& packet, Duration late_by);
 
-  // Writes one line to the trace.
-  // - `who` is the subject of the line, such as "fault", "phase" or "client 0".
-  // - `noise` is true if the line reports a message that was lost at random. Like a fault, such a
-  //   loss may be the cause of a failure, so `tallysim explain` treats both alike.
-  // - `notes` lists the kinds of events that a node has reported, such as winning an election. It
-  //   is empty if `who` is not a node.
+  // Writes one line about `who`, such as "fault" or "client 0", to the trace.
+  // - `noise` marks a random message loss, which `tallysim explain` treats like a fault: both can
+  //   cause a failure.
+  // - `notes` lists the kinds of events that `who` has reported, if `who` is a node.
   void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
             std::vector<NoteKind> notes = {});
 

@@ -1,8 +1,5 @@
-// Oracles are the parts of the simulator that watch the nodes, and report a violation if a rule is
-// broken. The first violation is stored and ends the run.
-//
-// This file contains only the interface of the oracles. The rules for Tally's own nodes are in
-// sim/tally/tally_oracles.h, and the rules for other systems are in sim/foreign/general_oracles.h.
+// Oracles watch the nodes and report a violation if a rule is broken. The first violation ends the
+// run.
 #pragma once
 
 #include <cstdint>
@@ -60,17 +57,18 @@ struct MemberChanges {
   uint64_t abandoned = 0;
 };
 
+// This is only the interface. The rules are in sim/tally/tally_oracles.h for Tally's own nodes, and
+// in sim/foreign/general_oracles.h for other systems.
 class Oracles {
  public:
   virtual ~Oracles() = default;
 
   // The first violation of the run, or nullopt if there is none.
   const std::optional<Violation>& violation() const { return violation_; }
-  // Reports that a rule was broken. Only the first report of a run is stored. Code outside this
-  // class, such as the checker of the clients' answers, may call this function too.
+  // Reports that a rule was broken. Other classes may call this too. Only the first report of a run
+  // is stored.
   //
-  // The attribute `cold` tells the compiler that calls are rare, so that it optimises the callers
-  // for the case in which no rule is broken.
+  // Calls are rare, so `cold` lets the compiler optimise callers for the case without a violation.
   [[gnu::cold]] void violate(std::string_view oracle, std::string_view clause, std::string message,
                              std::vector<size_t> operations = {},
                              std::vector<InvolvedRequest> requests = {}, LogIndex entry = {});

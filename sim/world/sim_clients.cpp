@@ -12,10 +12,10 @@
 namespace tally::sim {
 namespace {
 
-// The kinds of random choices that a client makes. For example, kThink chooses the pause before an
-// operation. The constant is mixed into the seed, so that each kind gets its own random numbers.
-// The numbering has gaps, because sim/workload/ uses some values for its own choices.
+// The kinds of random choices that a client makes. The value is hashed into the random number, so
+// that different kinds of choices are independent.
 enum Aspect : uint64_t {
+  // Some of the missing numbers are used by sim/workload/.
   kThink = 1,
   kKind = 2,
   kQuery = 3,
@@ -213,6 +213,8 @@ void SimClients::begin_command(uint32_t number, uint64_t lane_number) {
   SimClient& client = clients_[number];
   Lane& lane = client.lanes[lane_number];
   if (lane.operation.manner() == ClientOperation::RESUMED) {
+    // The client will restart during this command, and must use the same session before and after
+    // the restart. So open that session first, unless it is already open.
     if (client.kept_session.number != 0) return send_and_restart(number, lane_number);
     client.client->start(now(), lane_number, Client::OpenSession{session_secret(lane)});
     return;
@@ -235,12 +237,12 @@ Bytes SimClients::command_of(const Lane& lane) const {
   return Bytes::passing(work_.request(lane.id, lane.operation));
 }
 
-// Creates the request for the client's current command, `lane.operation`. The request gets a
-// sequence number, so that the nodes can recognise it if it is sent again. It gets a random
-// idempotency key instead if the operation asks for one, or if the nodes have no sessions.
+// Creates the request for the client's current command, `lane.operation`.
 // REQUIRES: the operation is a command.
 Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   Client::Execute execute{command_of(lane)};
+  // The nodes normally recognise a repeated request by its sequence number. Use a random
+  // idempotency key instead if the nodes have no sessions, or if the operation asks for one.
   if (!has_sessions_ || lane.operation.manner() == ClientOperation::KEYED ||
       lane.operation.manner() == ClientOperation::ASKED) {
     const uint64_t key = bits(lane.id.lane, lane.id.sequence, kKey);
@@ -255,10 +257,10 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
     lane.key = {{key, draw(key, 0)}, lifetime, Origin(number % 2 == 1 ? number : 0)};
     execute.identity = lane.key;
   }
-  // With ClientOperation::REUSED, the client makes a deliberate mistake: it sends a new command
-  // with the sequence number of an earlier one. It does so only if the two commands differ, because
-  // the same command with the same number would be a correct retry.
+  // A REUSED operation makes a deliberate mistake: it sends a new command with the sequence number
+  // of an earlier one.
   const ExecuteRequest& newest = client.newest;
+  // The same command with the same number would be a correct retry, so the commands must differ.
   const bool differs = !client.newest_reused && newest.command.view() != execute.command.view();
   if (lane.operation.manner() == ClientOperation::REUSED && newest.sequence != 0 && differs) {
     client.newest_reused = true;
@@ -268,32 +270,28 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   return execute;
 }
 
-// Simulates an attacker who tries to use the client's session. The attacker sends a command with
-// the right session number and sequence number, but a wrong secret. The nodes must reject it. If
-// they execute it, the simulator's checks find an effect that no client has asked for, and report
-// the bug.
+// Simulates an attacker who sends a command in the client's session, with the right session number
+// and sequence number but a wrong secret. The nodes must reject it.
 void SimClients::guess_session(uint32_t number, const Lane& lane) {
   const ExecuteRequest& newest = clients_[number].newest;
   ExecuteRequest guess = newest;
   guess.session.secret.low ^= 1;
   ++guess.sequence;
+  // If the nodes execute this command, the simulator's checks find an effect that no client has
+  // asked for.
   guess.command = Bytes::passing(work_.forged_command(lane.operation));
   send_once(number, lane, std::move(guess));
 }
 
-// Returns the secret for a new session, which prevents other clients from using that session. The
-// secret is derived from `lane.id`. Despite its name, that field identifies the current operation,
-// which is the one that needs the session.
+// Returns the secret for a new session, which keeps other clients from using that session.
 Bits128 SimClients::session_secret(const Lane& lane) const {
+  // Derive the secret from the id of the operation that opens the session.
   const uint64_t secret = bits(lane.id.lane, lane.id.sequence, kSecret);
   return {secret, draw(secret, 0)};
 }
 
 // Simulates a client that sends a command to a random node, and restarts before the answer arrives.
-// After the restart, resume() sends a second request, to repeat the command or ask for its outcome.
-//
-// In half of the cases, the restart is instant. This tests what happens when the two requests
-// arrive almost together, often at different nodes.
+// The operation then continues in resume().
 void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
   SimClient& client = clients_[number];
   Lane& lane = client.lanes[lane_number];
@@ -310,6 +308,8 @@ void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
   const Duration restart_max = ms(params_.workload().attempt_timeout_ms());
   const Duration drawn(static_cast<int64_t>(scale(bits(lane.id.lane, lane.id.sequence, kRestart),
                                                   static_cast<uint64_t>(2 * restart_max.count()))));
+  // In half of the cases, the restart is instant. This request and the one from resume() then
+  // arrive almost together, often at different nodes.
   queue_.push(queue_.now() + std::max(Duration(0), drawn - restart_max),
               EventKind::kClientOperation, number, lane_number);
 }
@@ -364,28 +364,30 @@ void SimClients::begin_probe() {
 void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   SimClient& client = clients_[number];
   const auto& response = std::get<ClientResponse>(envelope.message);
-  // The client with the highest number, the prober, tests whether the nodes can still commit
-  // entries. A rejection proves this too, because the state machine sees a command only after its
-  // commit. We assume that the prober's command is valid, so that only the state machine can reject
-  // it.
+  // The last client, the prober, tests whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
+  // A rejection also proves a commit. We assume that the prober's command is valid, so only the
+  // state machine can reject it, and the state machine sees only committed commands.
   const bool decided = response.outcome == Outcome::kOk || response.outcome == Outcome::kRejected;
   if (prober && decided) probe_done_ = true;
+  // Save the session for check_expired(), because on_response() may reset it.
   const SessionId session = client.client->session();
   client.client->on_response(now(), node_of(envelope.from), response);
   if (response.reason == Reason::kExpired) check_expired(client, session, response.index);
   flush(number);
 }
 
-// Called after `client` has handled the answer "session expired". Asks the simulator to check that
-// the session was really closed at `index`, the log index given in that answer. Handling the answer
-// may have reset the client's session, so the caller passes the earlier value as `own_session`.
+// Called after `client` has handled the answer "session expired". Lets the oracles check that the
+// session was really closed at `index`, the log index in that answer.
 void SimClients::check_expired(SimClient& client, const SessionId& own_session, LogIndex index) {
   const auto& sends = client.client->sends();
   const bool left = std::any_of(sends.begin(), sends.end(), [](const Client::Send& send) {
     return std::holds_alternative<CloseSessionRequest>(send.request.operation);
   });
+  // `own_session` is the session that the client had before the answer.
   if (!left && client.client->session() != own_session) oracles_.on_expired(own_session, index);
+  // The answer may instead be about a session that an operation has named explicitly, such as
+  // `kept_session`.
   for (const Client::Done& done : client.client->dones()) {
     if (done.reason != Reason::kExpired) continue;
     const SessionId& session = client.lanes[done.operation_id].numbered.session;
@@ -411,9 +413,11 @@ void SimClients::on_broken(uint32_t client, NodeId node) {
 
 bool SimClients::take_timer(uint32_t number, uint64_t generation) {
   SimClient& client = clients_[number];
+  // Ignore the event if a newer one has replaced it.
   if (generation != client.timer_generation) return false;
   client.timer_at = VirtualTime::max();
   if (now() >= client.client->deadline()) return true;
+  // The client now wants to wake later, so schedule an event for that time.
   flush(number);
   return false;
 }
@@ -434,9 +438,8 @@ void SimClients::on_node_down(NodeId node, uint64_t crash_number) {
   }
 }
 
-// Does the pending work of client `number`: sends its requests, records the operations that have
-// ended, and schedules its timer. A Client object does no I/O itself, and only queues this work. So
-// call flush() after every call of a Client method.
+// Sends the client's queued requests, records its finished operations, and schedules its timer. A
+// Client does no I/O itself, so call this after every call of a Client method.
 void SimClients::flush(uint32_t number) {
   SimClient& client = clients_[number];
   while (!client.client->sends().empty() || !client.client->dones().empty()) {
@@ -477,10 +480,9 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (!has_sessions_ && !probe_done_) {
-        // The last client tests whether the nodes can still commit, and has had no success yet.
-        // Normally it would keep resending its command. But the nodes in this run cannot detect
-        // duplicates, and might execute the command twice. So start a separate command, which may
-        // take effect in addition to the old one.
+        // The last client is testing whether the nodes can commit, without success so far. It must
+        // not resend its command, because nodes without sessions might execute it twice. So start a
+        // new command, which may take effect in addition to the old one.
         begin_probe();
       }
     }
@@ -539,10 +541,9 @@ void SimClients::record(Client::Done& done, Lane& lane) {
   // The client never sent a request for this operation. Count it as failed, but do not record it,
   // because it cannot have had any effect.
   if (!first_sent_at) return count(Operation::Status::kFailed);
-  // If `sent_before` is set, the client has sent two requests: first the command, and later a retry
-  // or a question about its outcome. `done` describes only the later request. If that request was
-  // not applied, or its session or key had expired, the first one may still have been executed. The
-  // outcome is then unknown.
+  // If `sent_before` is set, `done` describes only a follow-up: a retry, or a question about the
+  // outcome. Even if the follow-up was not applied or found its session or key expired, the
+  // original may have been executed.
   const bool undecided =
       sent_before && (done.outcome == Outcome::kNotApplied || done.reason == Reason::kExpired);
   count(work_.record(lane.id, lane.operation,

@@ -25,14 +25,13 @@ namespace tally::sim {
 
 class Oracles;
 
-// The maximum number of operations that one client can have in flight. Each of them runs in its own
-// lane, which works like a thread of the client. Lanes are numbered from 1 across all clients: the
-// first client has the lanes 1 to 16, the second 17 to 32, and so on.
-//
-// In the recorded history, the `client` field of an operation holds this lane number.
+// The maximum number of operations that one client can have in flight. Each runs in its own lane,
+// which works like a thread of the client.
 inline constexpr uint64_t kLanesPerClient = 16;
-// Returns the client that owns the lane `number`. A lane is like one thread of a client. Client 0
-// owns the lanes 1 to 16, client 1 the lanes 17 to 32, and so on.
+// Returns the client that owns the lane `number`. Client 0 owns the lanes 1 to 16, client 1 the
+// lanes 17 to 32, and so on.
+//
+// In the recorded history, an operation's `client` field holds such a lane number.
 inline uint32_t client_of_lane(uint64_t number) {
   return static_cast<uint32_t>((number - 1) / kLanesPerClient);
 }
@@ -75,11 +74,8 @@ class SimClients {
   // Begins the next operation in one lane (simulated thread) of the client. If a restart of the
   // client has interrupted the lane's previous operation, this function continues that one instead.
   void on_operation(uint32_t client, uint64_t lane);
-  // Call this when a client's timer event arrives. Returns true if it is time to wake the client.
-  // The caller must then call on_timer().
-  //
-  // Returns false if the event is out of date: a newer event has replaced it, or the client now
-  // wants to wake later. In the second case, this function schedules an event for the later time.
+  // Call this when a client's timer event arrives. Returns true if it is time to wake the client,
+  // in which case the caller must call on_timer().
   bool take_timer(uint32_t client, uint64_t generation);
   void on_timer(uint32_t client);
 
@@ -119,17 +115,13 @@ class SimClients {
     bool open = false;
     ClientOperation operation;
     // The idempotency key of the current command: a random id by which the nodes recognise a
-    // repeated request. Some operations are marked to use a key instead of a session
-    // (ClientOperation::KEYED and ASKED). If the nodes do not support sessions, all commands use a
-    // key.
+    // repeated request. Only some commands have one (see as_request()).
     Client::Execute::Keyed key;
-    // The session and the sequence number with which the current command was sent. They are set
-    // only if the client restarts during the command (ClientOperation::RESUMED), and let it repeat
-    // the same request afterwards. The sequence number is 0 until the command has been sent.
+    // The session and sequence number of a RESUMED command, with which the client can repeat the
+    // request after its restart. The sequence number is 0 until the command has been sent.
     Client::Execute::Numbered numbered;
-    // A client may follow up on a command, by repeating it or by asking for its outcome. In that
-    // case, this is the time of the original request. Otherwise it is nullopt. The history must
-    // show the operation as beginning at this time, because the original may have been executed.
+    // When the original command was sent, if the client later repeats it or asks for its outcome.
+    // The history uses this as the operation's start, because the original may have been executed.
     std::optional<Time> sent_before;
     // The operations that this lane must execute, in order, if the run was given a fixed list.
     // Empty if the operations are chosen at random.
@@ -184,11 +176,8 @@ class SimClients {
   Bytes command_of(const Lane& lane) const;
   Client::Execute as_request(SimClient& client, Lane& lane);
   void guess_session(uint32_t client, const Lane& lane);
-  // Returns true if the lane is still opening a session, and has not sent its command yet.
-  //
-  // Only RESUMED operations have this extra step. They test a client that sends a command,
-  // restarts, and then repeats the command or asks for its outcome. Both requests must use the same
-  // session (SimClient::kept_session). So the lane first opens it, unless it is already open.
+  // Returns true if the lane is still opening a session, and has not sent its command yet. Only
+  // RESUMED operations have this extra step.
   static bool opens_session(const Lane& lane) {
     return lane.operation.manner() == ClientOperation::RESUMED && lane.numbered.sequence == 0;
   }

@@ -29,10 +29,10 @@ void SimDisk::set_client(DiskClient* client) { client_ = client; }
 
 // ---- Files and names ----
 
-// Returns the FNV-1a hash of a file name. The disk's random choices for this file, such as which
-// writes survive a crash, are computed from it. A library's hash function is not used, because it
-// could change, and the same seed would then give a different run.
+// Returns a hash of a file name, from which the disk's random choices for this file are computed.
 uint64_t SimDisk::hash_name(std::string_view name) {
+  // This is FNV-1a. A library's hash function could change, and the same seed would then give a
+  // different run.
   uint64_t hash = 0xcbf29ce484222325ULL;
   for (const char byte : name) {
     hash = (hash ^ static_cast<uint8_t>(byte)) * 0x100000001b3ULL;
@@ -75,9 +75,8 @@ void SimDisk::free_unreferenced_files() {
     if (std::any_of(names_.begin(), names_.end(), refers)) continue;
     if (std::any_of(media_names_.begin(), media_names_.end(), refers)) continue;
     if (file.first_op != kNone || std::any_of(name_changes_.begin(), name_changes_.end(), refers)) {
-      // The file is deleted, but its data cannot be freed yet: a disk call still uses it, or its
-      // creation, renaming or removal is not synced. This function does nothing while
-      // `names_dropped_` is false, so set the flag again to retry next time.
+      // A disk call or an unsynced directory change still refers to this deleted file. Set the flag
+      // again, so that the next call retries.
       names_dropped_ = true;
       continue;
     }
@@ -126,9 +125,9 @@ void SimDisk::add_name_change(DiskCall call, std::string_view name, std::string_
 }
 
 // Returns how many directory changes, such as renames, have completed but are not durable yet. A
-// sync that begins now covers only these changes, and not those still in progress. Changes complete
-// in order, so the completed ones are at the front of name_changes_.
+// sync that begins now covers only these changes.
 size_t SimDisk::completed_names() const {
+  // Changes complete in order, so the completed ones are at the front.
   size_t count = 0;
   while (count < name_changes_.size() && name_changes_[count].completed) ++count;
   return count;
@@ -182,6 +181,8 @@ DiskStatus SimDisk::read_file(uint32_t slot, uint64_t offset, size_t length,
 
 bool SimDisk::lock() {
   if (frozen_) return true;
+  // The new process will read the unsynced data and rely on it, so a power loss must not destroy
+  // it.
   for (File& file : files_) {
     if (file.used) make_durable(file, file.ordinal);
   }
@@ -209,18 +210,16 @@ uint64_t SimDisk::free_bytes() {
 
 // ---- Asynchronous calls, whose completion is reported later ----
 
-// Begins an operation that changes the disk, such as a write or a sync. The simulator can inject
-// two kinds of faults here:
-// - The host crashes. This function then returns false, and the caller must skip the operation.
-// - The operation fails. This function then sets `status` to the error.
-//
-// `slot` is the file's position in files_, or kNone for a missing file or a call on the directory.
+// Begins a call that changes the disk, such as a write or a sync. Returns false if the host has
+// crashed. The caller must then skip the call.
 bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskStatus& status) {
   if (frozen_) return false;
   host_.disk_point(is_sync(call) ? DiskPoint::kBeforeSync : DiskPoint::kBeforeWrite, name);
   if (frozen_) return false;
+  // `slot` is kNone for a missing file, and for a call on the directory.
   const uint64_t key = slot == kNone ? 0 : files_[slot].key;
   const uint64_t ordinal = slot == kNone ? directory_ordinal_++ : files_[slot].ordinal++;
+  // The simulator may make the call fail. The caller finds the error in `status`.
   if (faults_asked_ && status == DiskStatus::kOk) status = host_.disk_fault(call, key, ordinal);
   if (is_sync(call) && sync_fails_ && status == DiskStatus::kOk) {
     sync_fails_ = false;
@@ -323,6 +322,7 @@ void SimDisk::sync(std::string_view name, DiskToken token) {
   const uint32_t slot = find(name);
   DiskStatus status = slot == kNone ? DiskStatus::kNotFound : DiskStatus::kOk;
   if (!begin(DiskCall::kSync, name, slot, status)) return;
+  // The sync covers only the changes that have already completed.
   uint64_t covered = 0;
   if (slot != kNone) {
     covered = files_[slot].ordinal;

@@ -108,9 +108,7 @@ enum class DiskCall : uint8_t {
   kRead,
 };
 
-// The kinds of random choices that the simulated disk makes. The disk gets its random numbers from
-// SimDiskHost::disk_draw(), which works like a hash of its arguments. Besides the kind, the disk
-// passes `ordinal` (which disk call the choice is about) and `key` (which sector, or else 0).
+// The kinds of random choices that the simulated disk makes (see SimDiskHost::disk_draw()).
 enum class DiskAspect : uint8_t {
   // Chooses how long a disk call takes. Each call gets its own random number, computed from the
   // call's serial number. Each file numbers its calls separately, and so does the directory.
@@ -118,12 +116,9 @@ enum class DiskAspect : uint8_t {
   // Chooses how many of the unsynced changes to one sector survive a crash. The random number is
   // computed from the sector's number and the serial number of the file's oldest unsynced change.
   kCrashSector,
-  // Chooses the size that a file has after a crash. The random number is computed from the serial
-  // number of the file's oldest unsynced change.
+  // The choice of a file's size after a crash.
   kCrashSize,
-  // A crash can undo recent changes to the directory, such as creating or renaming a file. This is
-  // the choice of how many unsynced changes survive. `ordinal` is the serial number of the oldest
-  // one, so that each crash gets a new random number.
+  // The choice of how many unsynced directory changes, such as renames, survive a crash.
   kCrashNames,
 };
 
@@ -134,21 +129,19 @@ class SimDiskHost {
   virtual ~SimDiskHost() = default;
   // Asks the host to call SimDisk::complete(op_id) after `delay` of virtual time.
   virtual void disk_schedule(uint64_t op_id, Duration delay) = 0;
-  // Returns 64 random bits, for example to choose the latency of a write. For a given host and
-  // seed, the same arguments always give the same bits. The arguments say what the bits are for:
+  // Returns 64 random bits. For a given host and seed, the same arguments always give the same
+  // bits.
   // - `file_key`: a hash of the file's name, or 0 for the directory.
   // - `ordinal`: the serial number of the disk call or directory change.
   // - `aspect`: what is being chosen (a DiskAspect).
   // - `key`: the number of the sector if the choice is about one, and otherwise 0.
   virtual uint64_t disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect,
                              uint64_t key) = 0;
-  // Gives the host a chance to crash in the middle of a disk call. SimDisk calls this function just
-  // before it executes the call, and again just before it reports the result. To crash, the host
-  // calls SimDisk::freeze(). In the first case, the disk call is never executed. In the second
-  // case, it has taken effect, but the node never learns the result.
+  // Gives the host a chance to crash at each DiskPoint of a disk call. To crash, the host calls
+  // SimDisk::freeze().
   //
-  // `file` is the name of the affected file. It is always empty for sync_directory(). It is also
-  // empty once create(), rename() or remove() has completed.
+  // `file` is the name of the affected file. It is empty for sync_directory(), and after create(),
+  // rename() or remove() has completed.
   virtual void disk_point(DiskPoint point, std::string_view file) = 0;
   // Called after a successful sync, once for each write that the sync has made durable, in the
   // order of the writes. It is not called for unsynced writes that happen to survive a crash. Use
@@ -184,9 +177,8 @@ class SimDisk final : public Disk {
   std::vector<std::string> list() override;
   std::optional<uint64_t> size(std::string_view file) override;
   DiskStatus read(std::string_view file, uint64_t offset, size_t length, std::string& out) override;
-  // Pretends to lock the data directory, and always succeeds. Like PosixDisk::lock(), it also syncs
-  // any writes that a killed process has left in the page cache. The new process will read that
-  // data and rely on it, so a power loss must not destroy it.
+  // Always succeeds. Like PosixDisk::lock(), it syncs any writes that a killed process has left in
+  // the page cache.
   bool lock() override;
   void start_read(std::string_view file, uint64_t offset, size_t length, std::string* out,
                   DiskToken token) override;
@@ -228,28 +220,22 @@ class SimDisk final : public Disk {
   // none.
   std::string unsynced_files_text() const;
 
-  // The next three functions each cause one kind of damage to durable data. They consider only
-  // files whose names begin with `prefix`. `place` selects the byte to damage: it is an offset into
-  // these files, and wraps around if it is too large. The node notices the damage only when it
-  // reads the data.
-  //
-  // Each function returns a description of the damage, or an empty string if there was nothing to
-  // damage.
+  // The next three functions damage durable data in a file whose name begins with `prefix`. Each
+  // returns a description of the damage, or an empty string if there was nothing to damage.
 
-  // Flips one bit of the selected byte.
+  // Flips one bit of the byte that `place` selects. Any value of `place` is valid (see spot()).
   std::string rot(uint64_t place, std::string_view prefix);
-  // Simulates a write that went to the wrong sector. The sector that contains the selected byte is
-  // filled with zeros. Its old data overwrites a second sector, chosen by the high bits of `place`.
+  // Simulates a write that went to the wrong sector: moves the data of one sector to another, and
+  // leaves zeros behind. `place` selects both sectors.
   std::string misdirect(uint64_t place, std::string_view prefix);
-  // Makes the sector that contains the selected byte unreadable.
+  // Makes one sector unreadable. `place` selects the sector.
   std::string spoil(uint64_t place, std::string_view prefix);
 
   // Completes a disk call at its scheduled time. Does nothing if the call no longer exists, because
   // the node was killed or the host has crashed since then.
   void complete(uint64_t op_id);
-  // Makes the disk ignore new calls and stop reporting results, until crash() or detach_client() is
-  // called. Call this when the host crashes while the node's code is running. That code cannot be
-  // interrupted, but it must not change the disk any more.
+  // Makes the disk ignore new calls and stop reporting results, until crash() or detach_client().
+  // Call this if the host crashes while the node's code runs, since that code can't be interrupted.
   void freeze() { frozen_ = true; }
   bool frozen() const { return frozen_; }
   // Simulates the end of the node's process, while the operating system keeps running. Disk calls
@@ -267,18 +253,15 @@ class SimDisk final : public Disk {
   Files copy() const;
   // Replaces the disk by a new one with these files.
   void restore(const Files& files);
-  // Simulates a disk that has lost a write after it had reported the write as durable. To do so,
-  // overwrites the given range of a file with zeros.
+  // Simulates the loss of a write that was already durable, by filling the given range with zeros.
   // REQUIRES: nothing uses the disk, and the file is durable and contains this range.
   void lose(std::string_view file, uint64_t offset, uint64_t bytes);
 
   // Returns the durable content of a file, or nullopt if no file with this name is durable. The
-  // simulator uses this function to check that everything that must be durable is on the disk. The
   // result is valid until the next call on this object.
   std::optional<std::string_view> media(std::string_view file) const;
-  // Returns the offset just after the last damaged byte of the file, or 0 if the file was never
-  // damaged. A node stores its term and vote in its log files. If it reports them as lost, the
-  // simulator uses this offset to check that the damage could have hit their newest copy.
+  // Returns the offset just after the file's last damaged byte, or 0 if it was never damaged. The
+  // simulator uses it to check whether damage explains a node's lost vote.
   uint64_t struck_end(std::string_view file) const;
   // Returns the names of all durable files, sorted.
   std::vector<std::string> media_list() const;
@@ -304,8 +287,7 @@ class SimDisk final : public Disk {
     uint64_t offset = 0;
     // How many bytes of the file this write or truncation changes, starting at `offset`.
     uint64_t bytes = 0;
-    // The offset in File::dirty_data at which the data of this write begins. A truncation has data
-    // too: zeros that replace the bytes that it cuts off.
+    // The offset in File::dirty_data at which the data of this change begins.
     uint64_t data = 0;
     // The size of the file after the write or truncation.
     uint64_t size_after = 0;
@@ -388,9 +370,8 @@ class SimDisk final : public Disk {
   };
 
   static uint64_t hash_name(std::string_view name);
-  // `bytes` and `out` each stand for a range of the same file: `bytes` begins at the offset `from`,
-  // and `out` covers [begin, end). Copies the overlap of these ranges from `bytes` to `out`. For
-  // example, if `bytes` covers [0, 100) and `out` covers [80, 150), the range [80, 100) is copied.
+  // Copies the overlap of two ranges of a file from `bytes` to `out`. `bytes` begins at the file
+  // offset `from`, and `out` covers [begin, end).
   static void copy_shared(std::string_view bytes, uint64_t from, uint64_t begin, uint64_t end,
                           char* out);
   uint32_t find(std::string_view name) const;
@@ -472,13 +453,11 @@ class SimDisk final : public Disk {
   uint64_t directory_ordinal_ = 0;
   uint32_t first_directory_op_ = kNone;
   uint32_t last_directory_op_ = kNone;
-  // A temporary list of the sectors that a file's unsynced writes have changed. Each pair holds a
-  // sector number and the index of the write. settle() uses the list to decide what survives a
-  // crash or a failed sync. It is a member only so that its memory is reused.
+  // The sectors that a file's unsynced writes have changed, as pairs of a sector number and an
+  // index into File::dirty. settle() reuses this vector to avoid allocations.
   std::vector<std::pair<uint64_t, uint32_t>> touched_;
-  // A crash or a failed sync can leave a write only partly on the disk. For each unsynced write to
-  // a file, this vector counts the sectors that did reach the disk. settle() fills it, and
-  // count_losses() reads it. It is a member only so that its memory is reused.
+  // For each unsynced write to a file: how many of its sectors survived the crash or failed sync.
+  // settle() reuses this vector to avoid allocations.
   std::vector<uint32_t> reached_;
   DiskLosses losses_;
 };

@@ -23,9 +23,8 @@ void SimDisk::copy_shared(std::string_view bytes, uint64_t from, uint64_t begin,
               shared_end - shared_begin);
 }
 
-// Makes the file's unsynced changes durable if their number is below `covered`. A change is a write
-// or a truncation, and changes are numbered and applied oldest first. A sync sets `covered` so that
-// it includes only the changes that had completed when the sync began.
+// Makes durable each unsynced write or truncation of the file whose serial number is below
+// `covered`.
 void SimDisk::make_durable(File& file, uint64_t covered) {
   size_t count = 0;
   while (count < file.dirty.size() && file.dirty[count].ordinal < covered) {
@@ -42,11 +41,8 @@ void SimDisk::make_durable(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
-// Simulates what a crash or a failed sync does to the file's unsynced writes and truncations.
-// Random parts of these changes become durable, and the rest is discarded.
-//
-// The changes are numbered, and only those with a number below `covered` are affected. A crash
-// affects all changes. A failed sync does not affect changes that completed after the sync began.
+// Simulates a crash or a failed sync for each unsynced change whose serial number is below
+// `covered`. Random parts of these changes become durable, and the rest is discarded.
 void SimDisk::settle(File& file, uint64_t covered) {
   touched_.clear();
   size_t count = 0;
@@ -55,9 +51,8 @@ void SimDisk::settle(File& file, uint64_t covered) {
   for (; count < file.dirty.size() && file.dirty[count].ordinal < covered; ++count) {
     const Dirty& dirty = file.dirty[count];
     resized = resized || dirty.size_after != file.media.size();
-    // The simulator must not corrupt the last write to a file, because a node would mistake the
-    // damage for a write cut short by a crash. So it spares all bytes from newest_offset on.
-    // `dirty` may end up as the last write, so make sure that its bytes are spared too.
+    // This change may become the file's newest durable write, so protect it from simulated damage.
+    // A node would mistake such damage for a write that a crash has interrupted.
     file.newest_offset = std::min(file.newest_offset, dirty.offset);
     size_most = std::max(size_most, dirty.size_after);
     if (dirty.bytes == 0) continue;
@@ -67,6 +62,8 @@ void SimDisk::settle(File& file, uint64_t covered) {
     }
   }
   if (count == 0) return;
+  // Derive the random choices from the oldest change's serial number, so that each crash gets new
+  // ones.
   const uint64_t ordinal = file.dirty.front().ordinal;
   const auto draw_count = [&](DiskAspect aspect, uint64_t key, size_t most) {
     return scale(host_.disk_draw(file.key, ordinal, static_cast<uint64_t>(aspect), key), most + 1);
@@ -94,9 +91,7 @@ void SimDisk::settle(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
-// Counts in losses_ how many writes a crash or a failed sync has damaged. Looks only at the first
-// `count` elements of file.dirty. A write counts as lost if none of its sectors has reached the
-// disk, and as torn if only some have.
+// Updates losses_ for the first `count` elements of file.dirty, after a crash or a failed sync.
 // REQUIRES: reached_[i] is the number of sectors of file.dirty[i] that have reached the disk.
 void SimDisk::count_losses(const File& file, size_t count) {
   for (size_t i = 0; i < count; ++i) {
@@ -125,22 +120,22 @@ void SimDisk::apply_sector(File& file, const Dirty& dirty, uint64_t sector) {
 
 // ---- Damage to durable data ----
 
-// Selects the byte that a fault will damage. The candidates are the durable bytes of the files
-// whose names begin with `prefix`. Each file's newest write, and everything after it, is excluded.
-// A node would mistake damage there for a write that a crash has interrupted.
-//
-// The candidates are numbered from 0, with the files sorted by name. `place` is the number of the
-// byte, and wraps around: among 1000 bytes, 2005 selects byte 5.
+// Selects the byte that a fault will damage, among the durable bytes of the files whose names begin
+// with `prefix`.
 SimDisk::Spot SimDisk::spot(uint64_t place, std::string_view prefix) const {
   std::vector<std::pair<std::string_view, uint32_t>> candidates;
   uint64_t total = 0;
   for (const Name& entry : media_names_) {
     if (entry.name.substr(0, prefix.size()) != prefix) continue;
     candidates.emplace_back(entry.name, entry.file);
+    // Leave out the file's newest write and everything after it. A node would mistake damage there
+    // for a write that a crash has interrupted.
     total += std::min<uint64_t>(files_[entry.file].newest_offset, files_[entry.file].media.size());
   }
   if (total == 0) return {};
   std::sort(candidates.begin(), candidates.end());
+  // `place` is an offset into these files, taken in the order of their names. It wraps around if it
+  // is too large.
   uint64_t left = place % total;
   for (const auto& [name, slot] : candidates) {
     const File& file = files_[slot];
@@ -166,11 +161,11 @@ std::string SimDisk::misdirect(uint64_t place, std::string_view prefix) {
   if (from.file == kNone) return {};
   File& source = files_[from.file];
   File& target = files_[to.file];
-  // Returns the start and the length of the sector that contains `offset`. If the file's newest
-  // write begins inside this sector, returns only the part before that write. A node cannot detect
-  // damage in the newest write, because it looks like a write that a crash has interrupted.
+  // Returns the start and the length of the range to damage: the sector that contains `offset`.
   const auto sector = [](const File& file, uint64_t offset) {
     const uint64_t begin = offset / kSectorBytes * kSectorBytes;
+    // Stop before the file's newest write. A node would mistake damage there for a write that a
+    // crash has interrupted.
     const uint64_t most = std::min<uint64_t>(file.newest_offset, file.media.size());
     return std::pair(begin, std::min(begin + kSectorBytes, most) - begin);
   };
@@ -256,6 +251,7 @@ void SimDisk::crash() {
     if (file.used) settle(file, file.ordinal);
   }
   if (!name_changes_.empty()) {
+    // The serial number of the oldest unsynced change gives each crash a new random number.
     const uint64_t bits =
         host_.disk_draw(0, names_ordinal_, static_cast<uint64_t>(DiskAspect::kCrashNames), 0);
     const uint64_t survivors = scale(bits, name_changes_.size() + 1);
@@ -305,9 +301,8 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // Protect the whole file from simulated corruption until it is written again. Normally only the
-  // last write is protected, because a node would mistake damage there for a write cut short by a
-  // crash. But we have just erased that write, and do not know where the one before it begins.
+  // Simulated damage must not hit the file's newest write. We have just erased that write, and do
+  // not know where the previous one begins. So protect the whole file until it is written again.
   files_[slot].newest_offset = 0;
 }
 

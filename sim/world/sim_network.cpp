@@ -130,10 +130,7 @@ void SimNetwork::force(const std::vector<NoiseEvent>& noise) {
   }
 }
 
-// The first step of send(). It sets two members:
-// - `sending_` identifies the message, so that its loss or delay can be recorded later.
-// - `forced_mask_` says what must happen to the message, such as a loss or a delay. Such effects
-//   are requested in advance by calling force().
+// The first step of send(). Sets `sending_` and `forced_mask_` for this message.
 void SimNetwork::begin_send(uint32_t link_number, const Packet& packet) {
   Link& way = links_[link_number];
   const int64_t now_us = queue_.now().time_since_epoch().count() / 1000;
@@ -142,7 +139,9 @@ void SimNetwork::begin_send(uint32_t link_number, const Packet& packet) {
   way.sent_at_us = now_us;
   way.sent_types.push_back(type);
   const auto ordinal = std::count(way.sent_types.begin(), way.sent_types.end(), type);
+  // Identify the message, so that its loss or delay can be recorded later.
   sending_ = {link_number, now_us, type, static_cast<uint64_t>(ordinal), {}};
+  // Collect the effects, such as a loss or a delay, that force() has requested for this message.
   forced_mask_ = 0;
   for (size_t i = 0; i < way.forced.size() && way.forced[i].at_us <= now_us;) {
     Forced& forced = way.forced[i];
@@ -241,11 +240,8 @@ void SimNetwork::send(Packet&& packet) {
   deliver(std::move(packet), number, after, params_.fifo());
 }
 
-// Returns the active fault that will lose, delay or duplicate this message, or nullopt if there is
-// none. Only faults that target chosen messages (the kind MESSAGES) are considered.
-//
-// If a fault is found, the function reduces the number of messages that this fault may still
-// affect. It also adds the message to struck_, the list of affected messages.
+// Returns the active MESSAGES fault that will lose, delay or duplicate this message, or nullopt if
+// there is none.
 std::optional<SimNetwork::Strike> SimNetwork::find_strike(uint32_t from, uint32_t to,
                                                           const Packet& packet) {
   if (strikes_.empty()) return std::nullopt;
@@ -257,6 +253,7 @@ std::optional<SimNetwork::Strike> SimNetwork::find_strike(uint32_t from, uint32_
         (strike.types >> type & 1) != 0 ||
         std::find(strike.names.begin(), strike.names.end(), name) != strike.names.end();
     if (!matches || strike.left == 0 || !strike.links[from * node_count_ + to]) continue;
+    // Count the message against the fault's limit, and remember it for take_struck().
     --strike.left;
     struck_.push_back({strike.id, from, to, name});
     return strike;
@@ -354,15 +351,13 @@ void SimNetwork::drop(uint64_t slot) {
   free_slots_.push_back(static_cast<uint32_t>(slot));
 }
 
-// Tests the codec by encoding the message and decoding it again. If this reveals a bug,
-// codec_error() later returns its description. If `corrupt` is true, one byte of the encoded
-// message is changed, and the decoder must reject it.
-//
-// Returns true if the message should still be delivered. A corrupted message never is.
+// Tests the codec by encoding the message and decoding it again. Stores any bug in codec_error_.
+// Returns true if the message should still be delivered.
 bool SimNetwork::pass_codec(Packet& packet, uint32_t link_number, uint64_t ordinal, bool corrupt) {
   frame_.clear();
   encode_frame(packet, group_, frame_);
   if (corrupt) {
+    // Change one byte. The decoder must then reject the message.
     record(NetworkAspect::kCorrupt);
     const uint64_t where = bits(link_number, ordinal, NetworkAspect::kCorruptWhere);
     char& byte = frame_[scale(where, frame_.size())];

@@ -73,8 +73,7 @@ enum class MessageFate : uint8_t {
 };
 
 // A record of one message that the network has randomly lost, delayed, duplicated or corrupted. A
-// later run can use the record to repeat this effect. The fields identify the message, for example
-// as "the second heartbeat on link 3 in microsecond 5000".
+// later run can use the record to repeat this effect.
 struct Noise {
   uint32_t link = 0;
   int64_t at_us = 0;
@@ -247,11 +246,10 @@ class SimNetwork {
     // For a link with limited bandwidth: when it will have transmitted all messages that are
     // waiting now.
     VirtualTime busy_until{};
-    // The microsecond in which this link last sent a message, and the types of all messages that it
-    // sent in that microsecond. With these, a message can be described as "the second heartbeat at
-    // 1500 microseconds". The network uses such descriptions to record which messages it has lost
-    // or delayed, so that a failing run can be reproduced.
+    // The microsecond in which this link last sent a message.
     int64_t sent_at_us = -1;
+    // The types of all messages sent in that microsecond. They let the network identify a message
+    // for a later run, as in "the second heartbeat at 1500 microseconds".
     std::vector<MessageType> sent_types;
     // The losses, delays and other disturbances that force() has scheduled for future messages on
     // this link, sorted by time.
@@ -311,9 +309,8 @@ class SimNetwork {
   std::vector<Slot> slots_;
   std::vector<uint32_t> free_slots_;
   std::vector<Noise> noise_;
-  // Describes the message that send() is handling now: its link, time and type. If the message is
-  // lost or delayed at random, record() adds this description to the list noise_. A later run can
-  // use that list to lose or delay the same messages.
+  // Identifies the message that send() is handling now. record() copies it to noise_ if the message
+  // is lost or otherwise disturbed.
   Noise sending_;
   // The effects that must happen to the message that is being sent, with one bit for each effect,
   // such as a loss or a delay. These effects were requested in advance by calling force().

@@ -126,13 +126,13 @@ void Story::see_detail(const NodeState& state, Topic topic, std::string text) {
   details_[number].push_back({state.event, state.at, state.host, std::move(text)});
 }
 
-// Records the entries that were added to the host's log since the last call. To find them, the
-// function searches backwards for an index that still has the same term as at the last call. By
-// Raft's Log Matching Property, the log is unchanged up to that index.
+// Records the entries that were added to the host's log since the last call.
 void Story::see_log(const Host& host) {
   const NodeStatus status = host.status();
   std::vector<Term>& terms = log_terms_[host.number()];
   terms.resize(status.last_index.value());
+  // Search backwards for an index that has the same term as at the last call. By Raft's Log
+  // Matching Property, the log is unchanged up to that index.
   LogIndex known = status.last_index;
   while (known > status.base_index && terms[known.value() - 1] != host.term_at(known)) {
     known = known - 1;

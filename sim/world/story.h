@@ -214,9 +214,7 @@ class Story {
   const uint32_t host_count_;
   // All events so far. The event with number N is at position N - 1.
   std::vector<Happened> happened_;
-  // For each host and each client: the number of its last event, or 0 if it has had none. The hosts
-  // come first in the vector. When a new event happens on a host or client, the event stored here
-  // is recorded as a cause of the new one.
+  // For each host, and then for each client: the number of its last event, or 0 if it has had none.
   std::vector<uint64_t> last_;
   std::vector<Message> messages_;
   // For each host: the messages that have arrived, but that its node has not handled yet. They are

@@ -289,18 +289,17 @@ void World::after_step(Host& host) {
   narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
 }
 
-// A run proves nothing if its clients have received almost no answers. In that case, this function
-// gives them more time, by extending the first phase of the run (the safety phase). Returns true if
-// it has extended the phase, which it does at most once.
-//
-// The phase is extended only if it was planned to include a "calm" period, in which no faults
-// happen. The clients should get answers in that period, but random message loss can prevent this.
+// Extends the safety phase if the clients have received almost no answers, because such a run would
+// prove nothing. Returns true if it has extended the phase.
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;
+  // Extend only runs that have a "calm" period without faults. The clients should get answers in
+  // that period, but random message loss can prevent this.
   const bool has_calm = params.faults().calm_start_ms() > 0 || params.faults().calm_end_ms() > 0;
   const bool has_random_clients = spec_.operations.empty() && params.workload().clients() > 0;
   const bool has_answers = clients_.counts().ok + clients_.counts().rejected > 1;
+  // The phase is extended at most once.
   const bool is_extended = queue_.now() > VirtualTime(ms(params.duration_ms()));
   if (!has_calm || !has_random_clients || has_answers || is_extended) return false;
   narrator_.line(queue_.now(), "phase",
@@ -311,8 +310,7 @@ bool World::extend_calm() {
 }
 
 // Ends the safety phase, in which faults happen, and begins the liveness phase, which checks that
-// the cluster recovers. The network becomes reliable, and the simulator makes sure that at least a
-// majority of the nodes is running. These nodes must then make progress.
+// the cluster recovers.
 void World::begin_liveness() {
   const Host* leads = leader_of(hosts_);
   result_.safety_leader = leads == nullptr ? kNoNode : leads->id();
@@ -322,6 +320,8 @@ void World::begin_liveness() {
   network_.heal();
   clients_.stop();
   cluster_->stop_local_reads();
+  // Make sure that at least a majority of the nodes is running. These nodes must then make
+  // progress.
   liveness_.begin(nodes_to_heal(spec_));
 }
 

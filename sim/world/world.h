@@ -57,10 +57,10 @@ struct RunSpec {
   // The operations that the clients perform. If this is empty, they are chosen at random.
   std::vector<ClientOperation> operations;
   // Switches the run to another seed at the time `from`, to see how else it could have continued.
-  // From then on, message delays, message losses, disk delays and election timeouts come from the
-  // new seed. The faults and the requests of the clients stay the same.
   struct Redraw {
     VirtualTime from;
+    // The new seed for delays, message losses and election timeouts. The faults and the clients'
+    // requests stay the same.
     uint64_t seed = 0;
   };
   std::optional<Redraw> redraw;
@@ -82,9 +82,8 @@ struct RunSpec {
   // If this is not null, the run regularly writes a hash of all its events so far to this file.
   // Comparing the files of two runs shows where the runs begin to differ.
   std::FILE* trail = nullptr;
-  // The range of event numbers for which the file above (`trail`) gets more detail. Each event in
-  // this range gets its own line, with the hash and a description of the event. This shows exactly
-  // at which event two runs begin to differ.
+  // Each event whose number is in this range gets its own line in `trail`, with a description. This
+  // shows exactly where two runs begin to differ.
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
 };
@@ -98,13 +97,8 @@ struct RunResult {
   // - kUndecided: the checker of the clients' answers used up its budget before it had a result.
   enum class Verdict : uint8_t { kOk, kViolation, kVacuous, kUndecided };
   Verdict verdict = Verdict::kOk;
-  // Explains the verdict in words:
-  // - If the run proves nothing (kVacuous), the text says why.
-  // - If the checker has no result (kUndecided), the text says why.
-  // - Some scenarios pass only if they cause a violation. If such a scenario has passed, the text
-  //   describes the violation.
-  //
-  // In all other cases, the text is empty.
+  // Says why the verdict is kVacuous or kUndecided. If a scenario has passed by causing an expected
+  // violation, this describes the violation. Otherwise, it is empty.
   std::string reason;
   std::optional<Violation> violation;
   uint64_t seed = 0;
@@ -112,9 +106,8 @@ struct RunResult {
   // The value of the run's hash (`digest`) after every 64th event (Digest::kCheckpointInterval).
   // Comparing these values shows roughly where two runs begin to differ.
   std::vector<uint64_t> checkpoints;
-  // The low 16 bits of the run's hash (`digest`) after each event. Comparing the lists of two runs
-  // shows at which event the runs begin to differ. The list ends with one extra value, which also
-  // covers the final state of the nodes.
+  // The low 16 bits of `digest` after each event, and once more after the nodes' final state.
+  // Comparing these values shows exactly where two runs begin to differ.
   std::vector<uint16_t> marks;
   uint64_t event_count = 0;
   Duration sim_time{0};
@@ -135,9 +128,8 @@ struct RunResult {
   // The pairs of fault kinds that were active at the same time. They show which combinations of
   // faults the run has tested (see FaultRunner::coincided()).
   std::set<std::pair<FaultKind, FaultKind>> faults_coincided;
-  // How many of the planned faults had no effect. For example, a fault may have waited for a
-  // condition that never became true, or its target may already have been down. The count is final
-  // only after the simulator has stopped injecting faults.
+  // How many planned faults had no effect, for example because their target was already down. The
+  // count is final only if the safety phase has ended.
   uint64_t faults_idle = 0;
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
@@ -148,9 +140,8 @@ struct RunResult {
   // Statistics on the data that crashes and failed syncs have destroyed, summed over the disks of
   // all hosts.
   DiskLosses disk_losses;
-  // True if the nodes made no progress at the end of the run, but this is not a violation, because
-  // Raft could not have elected a leader anyway. For example, too many nodes may have had damaged
-  // logs, and so could not vote.
+  // True if the nodes made no progress at the end of the run because Raft could not elect a leader,
+  // for example when too many nodes were damaged and could not vote. This is not a violation.
   bool liveness_excused = false;
   // The number of the event in which the first fault of the plan began, or 0 if none began.
   uint64_t first_fault_event = 0;

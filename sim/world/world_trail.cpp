@@ -1,9 +1,5 @@
-// This file writes the trail of a run: a text file with hashes of everything that has happened so
-// far. If two runs should be equal but are not, the first differing line of their trails shows
-// where they diverge.
-//
-// Normally, a hash is written at regular intervals. For a chosen range of events, each event gets a
-// hash and a description.
+// This file writes the trail of a run: a text file in which each line has a hash of the run so far.
+// Comparing two trails shows where the runs begin to differ.
 #include <fmt/format.h>
 
 #include <utility>
@@ -69,13 +65,12 @@ std::string World::describe(const Event& event) const {
   return fmt::format("at {} ns: {} {}", ns, who, what);
 }
 
-// Writes a hash of the run so far to a file (RunSpec::trail), so that two runs can be compared. A
-// line is written after every 64th event, with the event's number and the hash. The user can also
-// choose a range of events (RunSpec::trail_first to trail_last). Each event in this range gets a
-// line, which also describes the event.
+// Writes the event's number and the hash of the run so far to RunSpec::trail. Normally, only every
+// 64th event gets a line.
 void World::print_trail() {
   if (described_.empty()) return;
   const std::string described = std::exchange(described_, "");
+  // In the range that the user has chosen, each event gets a line, which also describes the event.
   const bool each = event_count_ >= spec_.trail_first && event_count_ <= spec_.trail_last;
   if (!each && event_count_ % Digest::kCheckpointInterval != 0) return;
   fmt::print(spec_.trail, "trail {} {:016x}{}{}\n", event_count_, digest_.value(), each ? " " : "",

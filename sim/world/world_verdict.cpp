@@ -3,14 +3,14 @@
 
 namespace tally::sim {
 
-// Decides the verdict on the run. First checks the answers that the clients received. Then checks
-// that the run has tested something, for example that an entry was committed. Both checks are
-// skipped if there is already a violation. The clients' operations are always recorded, so that
-// people can investigate a failure.
+// Decides the verdict on the run. Checks the answers that the clients received, and then checks
+// that the run has tested something.
 void World::judge() {
   clients_.finish();
   cluster_->finish_local_reads();
   if (story_ != nullptr) workload_->add_requests_to(*story_);
+  // After a violation, the workload checks nothing. It still stores the clients' operations, so
+  // that people can investigate the failure.
   if (oracles_.violation()) return workload_->judge(nullptr, oracles_, result_);
   const Host& host = liveness_.most_applied();
   const bool recovered = host.has_node() && !liveness_.is_excused() && cluster_->has_status();

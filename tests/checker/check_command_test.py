@@ -205,11 +205,10 @@ class Verdicts(unittest.TestCase):
             self.assertRegex(result.stderr, "^tallysim: the system gives no more memory; .*\n$")
 
     def test_every_unknown_says_why(self):
+        # Build a history that the checker cannot judge in a few search steps.
         chain = [unknown(10 * i + k, 1, 0, 2 ** k, upper=10**9) for i in range(9) for k in range(9)]
-        # Build a history that the checker cannot judge in a few search steps. It has 30 increments
-        # that were rejected because the counter would have exceeded a limit. Each rejection is
-        # correct only if the counter was already high enough. But only increments with an unknown
-        # outcome can have raised it, so the checker must search for the ones that did.
+        # Each of these rejections is correct only if the counter was already high enough. So the
+        # checker must search for unanswered increments that could have raised it.
         for j in range(30):
             chain += [operation(1000 + j, 1, 5, 10 + 2 * j, delta=10**9 - 400 - 37 * j, upper=10**9,
                                 status="rejected", reason="bounds"),
@@ -232,10 +231,10 @@ class Verdicts(unittest.TestCase):
         self.assertIn("18446744073709551615", result.stdout)
 
     def test_clock_error_widens_intervals(self):
-        # In the history STALE, an increment returns at time 10, but a get that begins at time 20
-        # does not see it. This is allowed only if the two overlap, at least for an instant. A clock
-        # error of 5 closes the gap: 10 + 5 = 20 - 5. An error of 4 does not.
+        # In STALE, a get that begins at time 20 misses an increment that returned at time 10. This
+        # is allowed only if the clock error is so large that the two may have overlapped.
         self.assertEqual(run(STALE, "--max-clock-error", "4").returncode, 1)
+        # An error of 5 is just enough: 10 + 5 = 20 - 5.
         self.assertEqual(run(STALE, "--max-clock-error", "5").returncode, 0)
 
     def test_standard_input(self):
@@ -284,9 +283,8 @@ class Output(unittest.TestCase):
         said = run(bounded).stdout
         self.assertIn("by their bounds none goes beyond 8: client 1 seq 1", said)
         self.assertNotIn("no unanswered one was sent", said)
-        # No correct counter can produce this history. Its only increments are +2, +3 and +3, and
-        # each may or may not have been applied. The first get returns 5, which needs +2 and +3. The
-        # second get returns 10, but the remaining +3 can raise the counter only to 8.
+        # This history is impossible. The first get returns 5, which uses up +2 and +3. The
+        # remaining +3 can raise the counter only to 8, but the second get returns 10.
         both = [unknown(1, 1, 0, 2), unknown(2, 1, 0, 3), unknown(3, 1, 0, 3), get(4, 1, 1, 2, 5),
                 get(5, 1, 3, 4, 10)]
         said = run(both).stdout
@@ -328,11 +326,11 @@ class Refusals(unittest.TestCase):
         self.refused(bad_name, ":1: unknown field `x?[31m`")
 
     def test_the_first_of_several_is_named(self):
-        # The first two arguments of add() are the client and its sequence number. Three lines are
-        # wrong: line 2 (client 9), line 4 (client 8) and line 6 (client 1). The checker examines
-        # client 1 first, but its error message must still name the earliest line, 2.
+        # Three lines are wrong: line 2 (client 9), line 4 (client 8) and line 6 (client 1). The
+        # first argument of add() is the client.
         lines = [add(9, 1, 0, 1, 1, 1), add(9, 1, 2, 3, 1, 2), add(8, 1, 0, 9, 1, 3),
                  add(8, 2, 5, 9, 1, 4), add(1, 1, 0, 1, 1, 5), add(1, 1, 2, 3, 1, 6)]
+        # The checker examines client 1 first, but must still name the earliest wrong line.
         self.refused(lines_of(lines) + "oops\n", "history.jsonl:2: client 9", "twice")
         self.refused(lines_of(lines[2:]), "history.jsonl:2: client 8", "at once")
         self.refused("oops\n" + lines_of(lines), "history.jsonl:1: found")

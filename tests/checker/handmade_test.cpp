@@ -178,9 +178,8 @@ TEST(CheckerHandMade, UnknownSaysWhereAndWhy) {
   EXPECT_EQ(check_history(history, {}).verdict, Verdict::kOk);
 }
 
-// The history has about 50,000 increments that got no answer, so each may or may not have been
-// applied. A get then returns a value so high that almost all of them must have been applied. The
-// checker must handle them in bulk, without a search step or a stack frame for each one.
+// A get returns a value that takes about 50,000 unanswered increments to explain. The checker must
+// handle them in bulk, without a search step or a stack frame for each one.
 TEST(CheckerHandMade, AGapThatTakesThousands) {
   constexpr int64_t kThreeCount = 50'000;
   History history;
@@ -222,16 +221,16 @@ TEST(CheckerHandMade, MemoryRunsOutWithAReason) {
   }
 }
 
-// The history has 200 increments that were rejected because the counter would have exceeded a
-// limit. The checker must show that 1200 other, unanswered increments could have raised the counter
-// high enough for these rejections. It should search only once, for the rejection that needs the
-// highest counter value. That value is then high enough for the other 199 too.
+// The checker must explain many rejected increments with a single search.
 TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   History history;
+  // These increments got no answer, so any of them may have raised the counter.
   for (int64_t i = 0; i < 1200; ++i) {
     history.push_back(parse_history("amb+1<=1000000000 [0")[0]);
     history.back().delta = int64_t{1} << (i % 20);
   }
+  // These increments were rejected for exceeding the limit, so the counter must have been high
+  // enough already.
   for (int64_t i = 0; i < 200; ++i) {
     history.push_back(parse_history("rej+1<=1000000000 [5,10]")[0]);
     history.back().delta = 1'000'000'000 - 1000 - 37 * i;
@@ -240,6 +239,8 @@ TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   for (size_t i = 0; i < history.size(); ++i) history[i].client = i;
   const CheckResult result = check_history(history, {});
   EXPECT_EQ(result.verdict, Verdict::kOk) << result.reason;
+  // It is enough to search for the highest counter value that any rejection needs. This value also
+  // explains the other 199.
   EXPECT_LT(result.states_visited, 1000u);
 }
 

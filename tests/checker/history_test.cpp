@@ -1,6 +1,5 @@
-// Tests the format of history files, which record the clients' operations and their results. A
-// history must be read back exactly as it was written. The parser must reject a line that no client
-// can have produced, and name this line in the error.
+// Tests writing and parsing history files, which record the clients' operations and their results.
+// The parser must reject any line that no client can have produced.
 #include "core/client/history.h"
 
 #include <gmock/gmock.h>

@@ -17,10 +17,7 @@ using Wide = __int128;
 constexpr int64_t kMin = std::numeric_limits<int64_t>::min();
 constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
 
-// Decides by brute force whether the operations of one counter are linearizable, by trying every
-// order. To save time, it remembers which sets of operations led nowhere. For example, if no valid
-// order begins with "A, B", it also gives up after "B, A", because both leave the counter at the
-// same value.
+// Decides whether the operations of one counter are linearizable, by trying every order.
 class CounterOracle {
  public:
   CounterOracle(std::vector<Operation> ops, const CheckOptions& options)
@@ -57,6 +54,8 @@ class CounterOracle {
   // their answers. `done` has one bit set for each operation that was already executed. `value` is
   // the counter's value at this point.
   bool visit(size_t done, int64_t value) {
+    // To save time, try each set of operations only once. If "A, B" led nowhere, so will "B, A",
+    // because both leave the counter at the same value.
     if (visited_[done]) return false;
     visited_[done] = true;
     bool complete = true;
@@ -133,22 +132,21 @@ std::vector<int64_t> draw_deltas(TestRandom& random) {
   return deltas;
 }
 
-// Chooses the settings for a random history that imitates the simulator's clients:
-// - All increments have the same sign.
-// - All increments set the same limit on how far the counter may go.
-// - The increments add amounts such as 1, 10 and 100, where each amount divides the next.
+// Chooses the settings for a random history that imitates the simulator's clients.
 Shape draw_simulator_shape(TestRandom& random) {
+  // In each list, every amount divides the next.
   static const std::vector<std::vector<int64_t>> kChains = {{1, 10, 100}, {1, 2, 4}, {1, 3, 9},
                                                             {1, 10},      {2, 4, 8}, {5}};
   Shape shape;
   shape.deltas =
       kChains[static_cast<size_t>(random.between(0, static_cast<int64_t>(kChains.size()) - 1))];
+  // The increments either all count up or all count down.
   if (random.chance(40)) {
     for (int64_t& delta : shape.deltas) delta = -delta;
   }
   shape.ambiguous_percent = random.between(2, 7) * 10;
   shape.get_percent = random.between(0, 2) * 10;
-  shape.bounds = 1;
+  shape.bounds = 1;  // all increments set the same limit on the counter
   return shape;
 }
 
@@ -293,9 +291,8 @@ TestCase make_small_case(uint64_t seed) {
   TestCase result;
   result.options.initial = draw_initial(random);
   if (random.chance(10)) result.options.max_clock_error_ns = random.between(1, 3);
-  // The checker searches for a valid order of the operations, and keeps `beam_width` candidates
-  // after each step. In half of the cases, let it keep only one or two. It then often drops the
-  // right candidate and must backtrack, so even small test cases exercise the backtracking.
+  // Sometimes let the checker's search keep only one or two candidates after each step. The search
+  // then often drops the right one, so even small test cases exercise backtracking.
   if (random.chance(50)) result.options.beam_width = static_cast<size_t>(random.between(1, 2));
   const Shape shape = draw_shape(random, result.options.initial, random.chance(30));
   execute_all(random, shape, result);

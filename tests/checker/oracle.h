@@ -48,10 +48,8 @@ struct TestCase {
 TestCase make_small_case(uint64_t seed);
 
 // Generates a random history of `op_count` operations in which all answers are correct. If
-// `like_simulator` is true, the history resembles those from the simulator:
-// - All increments of a counter have the same sign.
-// - They all set the same bound on the counter's value.
-// - Each size of increment is a multiple of the next smaller one, as in 1, 10 and 100.
+// `like_simulator` is true, the increments resemble those of the simulator's clients (see
+// draw_simulator_shape()).
 TestCase make_long_case(uint64_t seed, int64_t op_count, bool like_simulator);
 
 // Formats the history and its options as text, for the messages of failing tests.

@@ -1,9 +1,4 @@
 // Compares the checker's verdicts with those of a brute-force oracle, on small random histories.
-// When the checker claims that some operations contradict each other, the oracle verifies this
-// claim, too.
-//
-// By default, the test judges 20,000 histories. For a thorough test, set the environment variable
-// TALLY_CHECKER_HISTORIES to 1000000 or more.
 #include "tests/checker/oracle.h"
 
 #include <gtest/gtest.h>
@@ -21,6 +16,8 @@ namespace {
 
 using Verdict = CheckResult::Verdict;
 
+// Returns how many histories to test. For a thorough test, set the environment variable
+// TALLY_CHECKER_HISTORIES to 1000000 or more.
 uint64_t history_count() {
   const char* text = std::getenv("TALLY_CHECKER_HISTORIES");
   return text == nullptr ? 20'000 : std::strtoull(text, nullptr, 10);
@@ -35,17 +32,15 @@ bool agrees(const TestCase& small) {
 }
 
 // Returns a copy of the history in which only the `culprits` keep their answers. The culprits are
-// the operations that the checker blames for a violation. If it blames the right ones, the copy is
-// still a violation.
-//
-// An operation that is not a culprit is removed if it cannot have changed the counter. Otherwise,
-// it stays in the copy, but its outcome becomes unknown.
+// the operations that the checker blames for a violation.
 TestCase with_only_culprits(const TestCase& small, const std::vector<size_t>& culprits) {
   TestCase open = small;
   open.history.clear();
   for (size_t i = 0; i < small.history.size(); ++i) {
     Operation op = small.history[i];
     if (std::find(culprits.begin(), culprits.end(), i) == culprits.end()) {
+      // Remove the operation if it cannot have changed the counter. Otherwise, keep it with an
+      // unknown outcome.
       const bool effective =
           op.status == Operation::Status::kOk && op.kind == Operation::Kind::kAdd;
       if (!effective && op.status != Operation::Status::kUnknown) continue;
@@ -116,6 +111,8 @@ TEST(CheckerOracle, AgreesOnSmallHistories) {
     for (size_t culprit : result.culprits) EXPECT_LT(culprit, small.history.size());
     if (!result.culprits_contradict) continue;
     ++contradiction_count;
+    // The checker claims that the culprits contradict each other. If so, the history must still be
+    // a violation without the answers to all other operations.
     const TestCase open = with_only_culprits(small, result.culprits);
     if (oracle_accepts(open.history, open.options)) {
       ++disagreement_count;

@@ -1,7 +1,5 @@
 // Tests the checker with random histories. Most tests change a history and compare the verdicts
-// before and after. For example, renaming the clients must not change the verdict, and making an
-// operation last longer must not create a violation. Other tests check long histories that are
-// known to be linearizable.
+// before and after. For example, renaming the clients must not change the verdict.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -155,10 +153,8 @@ RC_GTEST_PROP(CheckerProperty, CountersSideBySideAreJudgedOneByOne, ()) {
   RC_ASSERT((verdict_of(test) == Verdict::kOk) == both_ok);
 }
 
-// The checker's result must not depend on the order in which it checks the counters. This holds
-// even if several counters have a violation, or are too hard to decide. The test compares the
-// normal result with that of checking all counters in reverse order, without stopping at the first
-// violation.
+// The checker's result must not depend on the order in which it checks the counters, even if
+// several of them have a violation or are too hard to decide.
 RC_GTEST_PROP(CheckerProperty, TheOrderInWhichCountersAreJudgedChangesNothing, ()) {
   TestCase test = any_case();
   for (uint64_t i = 1; i <= 4; ++i) {
@@ -170,6 +166,7 @@ RC_GTEST_PROP(CheckerProperty, TheOrderInWhichCountersAreJudgedChangesNothing, (
   }
   if (*rc::gen::arbitrary<bool>()) test.options.budget = *rc::gen::inRange<uint64_t>(1, 20);
   const CheckResult before = check_history(test.history, test.options);
+  // Check all counters again in reverse order, without stopping at the first violation.
   const CheckResult after =
       check_history(test.history, test.options, [](size_t count, const Task& task) {
         for (size_t i = count; i-- > 0;) task(i);
@@ -269,10 +266,7 @@ TEST(CheckerLongHistories, BothSignsFromLinesInNoOrder) {
   EXPECT_EQ(check_history(history, {}).verdict, Verdict::kViolation);
 }
 
-// The checker must accept a correct history even if it runs short of memory. The operations in this
-// history can be ordered in so many ways that the search cannot remember all states that it has
-// visited, even with the default memory limit. A second run with only 6 MiB is harder still,
-// because the search can then also save fewer earlier states for backtracking.
+// The checker must accept a correct history even if it runs short of memory.
 TEST(CheckerLongHistories, ManyOrdersToForget) {
   TestRandom random(7);
   History history;
@@ -287,8 +281,11 @@ TEST(CheckerLongHistories, ManyOrdersToForget) {
     op.return_ns = 10 * i + random.between(0, 80);
     history.push_back(op);
   }
+  // The operations can be ordered in so many ways that the search cannot remember all states that
+  // it has visited, even with the default memory limit.
   CheckOptions options;
   EXPECT_EQ(check_history(history, options).verdict, Verdict::kOk);
+  // With only 6 MiB, the search can also save fewer earlier states for backtracking.
   options.memory_bytes = uint64_t{6} << 20;
   const CheckResult result = check_history(history, options);
   EXPECT_EQ(result.verdict, Verdict::kOk) << result.reason;

@@ -1,6 +1,5 @@
-// The checker searches for an order of the operations that explains all answers. These tests check
-// that the search skips useless steps, such as applying a +1 and a -1 that cancel each other out.
-// Useless steps would not change the checker's result, but would slow it down.
+// Tests that the checker skips useless steps when it searches for a valid order of the operations.
+// Such steps would not change the result, but would slow the checker down.
 #include "sim/checker/states.h"
 
 #include <gtest/gtest.h>
@@ -8,13 +7,11 @@
 namespace tally::sim::checker {
 namespace {
 
-// Returns a history of three increments:
-// - +5, which is known to have taken the counter from 0 to 5,
-// - +1 and -1, which may or may not have been executed.
-//
-// Applying both +1 and -1 is a useless detour for the checker, because they cancel each other out.
+// Returns a history that offers the checker a useless detour: it can apply two unanswered
+// increments, +1 and -1, which cancel each other out.
 CounterOps ops_with_a_detour() {
   CounterOps ops;
+  // An answered increment, which took the counter from 0 to 5.
   ops.completed.push_back({.pre = 0, .post = 5, .invoke = 0, .ret = 10, .index = 0});
   ops.ambiguous.push_back(
       {.delta = 1, .lower = kValueMin, .upper = kValueMax, .invoke = 0, .index = 1});
@@ -39,9 +36,7 @@ class CheckerStates : public testing::Test {
   void SetUp() override {
     next_.clear();
     space_.make_start(direct_);
-    // The history has two increments, +1 and -1, that may or may not have been executed. Prepare
-    // two states of the checker's search: direct_ assumes that neither was executed, and detour_
-    // assumes that both were. The counter is 0 in both states.
+    // Build detour_ from the start state by applying both unanswered increments.
     detour_ = direct_;
     space_.expand_closure(detour_, 0);
     keep_from(detour_, 1, kClassCount);
@@ -56,7 +51,9 @@ class CheckerStates : public testing::Test {
   CheckOptions options_;
   Budget budget_{options_};
   StateSpace space_{ops_, budget_};
+  // The search state in which neither the +1 nor the -1 was executed.
   Layer direct_;
+  // The search state in which both were executed, so that the counter is 0 again.
   Layer detour_;
   Layer next_;
 };
@@ -83,13 +80,13 @@ TEST_F(CheckerStates, VariantsBeyondTheLimitAreDropped) {
   EXPECT_EQ(next_.states.size(), 1u);
 }
 
-// Returns four increments of a counter that starts at 0:
-// - Three unanswered increments by 1. The third is invoked at the time `last_invoke`.
-// - One answered increment, which took the counter from 3 to 5. It is possible only if the other
-//   three took effect before it.
+// Returns a history in which an answered increment is possible only after three unanswered ones.
+// The last of the three is invoked at the time `last_invoke`.
 CounterOps ops_behind_three(int64_t last_invoke) {
   CounterOps ops;
+  // The answered increment took the counter from 3 to 5, and returned at time 10.
   ops.completed.push_back({.pre = 3, .post = 5, .invoke = 0, .ret = 10, .index = 0});
+  // The counter starts at 0, so all three unanswered +1 increments are needed to reach 3.
   for (uint32_t i = 1; i <= 3; ++i) {
     ops.ambiguous.push_back({.delta = 1,
                              .lower = kValueMin,
@@ -100,10 +97,7 @@ CounterOps ops_behind_three(int64_t last_invoke) {
   return ops;
 }
 
-// Returns 1 if the checker finds a valid order for the following history, and 0 if not:
-// - An increment takes the counter from 3 to 5, and returns at time 10.
-// - Three increments by 1 get no answer. They must first take the counter from 0 to 3. Two of them
-//   are invoked at time 0, and the third at `last_invoke`.
+// Returns how many ways the checker finds to explain the history from ops_behind_three().
 size_t several_lead_up(int64_t last_invoke) {
   const CounterOps ops = ops_behind_three(last_invoke);
   const CheckOptions options;
@@ -113,10 +107,11 @@ size_t several_lead_up(int64_t last_invoke) {
   Layer next;
   next.clear();
   space.make_start(start);
+  // With `false`, the search may use only one unanswered increment. A single +1 cannot take the
+  // counter from 0 to 3, so the search finds nothing.
   space.expand_directed(start, 0, false, next);
-  // The call above searches for increments that take the counter from 0 to 3. It finds none,
-  // because `false` forbids combining several increments, and a single +1 is not enough.
   EXPECT_TRUE(next.states.empty());
+  // With `true`, the search may combine all three.
   space.expand_directed(start, 0, true, next);
   for (const State& state : next.states) {
     EXPECT_EQ(state.value, 5);
@@ -127,9 +122,8 @@ size_t several_lead_up(int64_t last_invoke) {
 
 TEST(CheckerDirectedSteps, EqualOnesAreUsedTogether) {
   EXPECT_EQ(several_lead_up(0), 1u);
-  // An operation saw the counter at 3 and returned at time 10. So all three +1 increments must have
-  // begun by then. If the third begins at time 10, the checker finds one valid order. If it begins
-  // at time 11, the checker finds none.
+  // The answered increment returned at time 10. An increment that is invoked later than that cannot
+  // have taken effect before it.
   EXPECT_EQ(several_lead_up(10), 1u);
   EXPECT_EQ(several_lead_up(11), 0u);
 }

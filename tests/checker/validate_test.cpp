@@ -51,9 +51,8 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   EXPECT_EQ(validate_history(history), "");
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) is open");
-  // Operation 0 begins at time 0 and never returns. A client's operations must not overlap, so
-  // operation 1 is valid only if it comes first. Let it begin and end at time 0. The tie with the
-  // start of operation 0 does not count as an overlap.
+  // Operation 0 begins at time 0 and never returns. If operation 1 begins and ends at time 0, the
+  // client may have finished it first, so the two do not overlap.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");
@@ -95,12 +94,8 @@ class VerifyLinearization : public testing::Test {
     EXPECT_NE(error.find(part), std::string::npos) << "got: " << error << "\nexpected: " << part;
   }
 
-  // The history that these tests use. Its operations are:
-  // - 0: an increment that returns 1
-  // - 1: a later get that returns 1
-  // - 2: an increment with an unknown outcome
-  // - 3: an increment that is rejected because it would exceed its upper bound 1
-  // - 4: an increment that failed, and so was never applied
+  // The history that these tests use. Operation 0 is an increment that returns 1, and operation 1
+  // is a later get that returns 1. The others are increments that end as set below.
   History history_ = [] {
     History history = {add(1, 1, 1, 1, 0, 5), add(1, 2, 0, 1, 6, 9), add(2, 1, 1, 0, 0, 9),
                        add(3, 1, 1, 0, 4, 9), add(4, 1, 1, 0, 4, 9)};
@@ -143,14 +138,14 @@ TEST_F(VerifyLinearization, RefusalsHaveTheirTimeToo) {
   expect_wrong({0, 1, 3}, "returned before an operation ahead of it");
 }
 
+// verify_linearization() must reject an order in which one counter's operations are not adjacent.
+// It tracks only one value, and resets it to 0 when it gets to another counter.
 TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // verify_linearization() must reject an order in which one counter's operations are not adjacent.
-  // The reason is that it tracks only one value, and resets it to 0 when it gets to another
-  // counter. The order below increments counter A, uses counter B, and then reads 0 from A. After
-  // the reset, this wrong answer would look correct.
+  // This order increments counter A, uses counter B, and then reads 0 from A. After the reset, this
+  // wrong answer would look correct.
   history_[1].value = 0;
   expect_wrong({0, 3, 1}, "do not stand together");
 }

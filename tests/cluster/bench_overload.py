@@ -190,12 +190,11 @@ def slow_readers(tally, binaries):
     reads, increments, native = SLOW
     hello, question = crowd.native_words(binaries / "tallyctl", tally.leader)
     before = crowd.resident_bytes(pid)
-    # This test measures how much memory the node uses for unread answers. Give the counter a
-    # 19-digit value, so that the answers are long and fill the buffers sooner.
-    #
-    # Most clients send GET, because INCR makes the log grow, which would distort the measurement.
+    # Give the counter a 19-digit value, so that the answers are long and fill the buffers sooner.
     ask_redis(port, "INCRBY", "slow", str(SLOW_BEGINS))
     with contextlib.ExitStack() as stack:
+        # Most clients send GET. INCR makes the log grow, which would distort the measurement of the
+        # memory for unread answers.
         readers = [stack.enter_context(crowd.SlowReaders(*each)) for each in (
             (port, reads, b"GET slow\r\n"), (port, increments, b"INCR slow\r\n"),
             (tally.cluster.ports[tally.leader], native, question, hello))]

@@ -33,9 +33,8 @@ REDIS_LEVELS = {
     "Redis protocol, 16 connections x 16: increments per second": (16, 16),
 }
 SEEDS_PER_ROUND = 20
-# The old and the new program each run in a cluster of their own. A cluster can happen to be a
-# little faster for as long as it runs. To average this out, both clusters are replaced with fresh
-# ones after this many rounds.
+# Both programs get a fresh cluster after this many rounds. This averages out luck: a cluster can
+# happen to be a little faster for as long as it runs.
 ROUNDS_PER_CLUSTER = 25
 # If the confidence interval is wider than this, the comparison needs more rounds.
 INTERVAL_WIDTH_MAX = 0.05

@@ -61,12 +61,12 @@ class Wires:
         run("ip", "addr", "add", f"{self.HOST}/24", "dev", "tally")
         run("ip", "link", "set", "tally", "up")
         for node in ids:
-            # Start a process that creates the node's network namespace, and keeps it alive even
-            # while the node is down. The process prints an empty line once the namespace exists.
-            # Wait for this line, because the code below moves a network interface into the
-            # namespace.
+            # This process creates the node's network namespace, and keeps it alive even while the
+            # node is down.
             holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec sleep infinity"],
                                       stdout=subprocess.PIPE)
+            # The process prints an empty line once the namespace exists. Wait for this line,
+            # because the code below moves a network interface into the namespace.
             holder.stdout.readline()
             self.holders[node] = holder
             run("ip", "link", "add", f"n{node}", "type", "veth", "peer", "name", f"p{node}")

@@ -117,12 +117,13 @@ def test_a_key_counts_once():
         # A duration without a unit must be refused, because "24" could mean seconds or hours.
         said = cluster.ctl("inc", "stock", "--once", "new", "--for", "24", code=2).stderr
         expect("--for 24" in said and "unit" in said, said)
-        # Repeating an increment with the same --once key returns the first answer. Here, the first
-        # attempt is refused, because the counter would fall below 0. The test then raises the
-        # counter. The second attempt must still be refused, and the message must explain why.
+        # Repeating an increment with the same --once key returns the first answer, even if this was
+        # a refusal.
         refused = ("inc", "empty", "-1", "--once", "order-4711", "--min", "0")
-        cluster.ctl(*refused, code=5)
+        cluster.ctl(*refused, code=5)  # the counter would fall below 0
         cluster.ctl("inc", "empty", "5")
+        # Now the counter is high enough. The increment must still be refused, and the message must
+        # explain why.
         said = cluster.ctl(*refused, code=5).stderr
         expect("the answer to the first increment with this key" in said, said)
         outcome = ("outcome", "stock", "--once")
@@ -337,9 +338,7 @@ def test_all_voters_can_change_at_once():
 
 
 def test_a_node_that_was_down_meets_new_members():
-    # While node 3 is down, node 4 joins the group and becomes the leader, and node 1 leaves. When
-    # node 3 comes back, it has never heard of its new leader. It must learn from node 2 that node 4
-    # is a member.
+    # While node 3 is down, node 4 joins the group and becomes the leader, and node 1 leaves.
     with Cluster(BIN, nodes=4, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
@@ -349,6 +348,8 @@ def test_a_node_that_was_down_meets_new_members():
         cluster.ctl("members", "remove", "1")
         cluster.stop(1)
         cluster.ctl("transfer", "4")
+        # Node 3 has never heard of its new leader. It must learn from node 2 that node 4 is a
+        # member.
         cluster.start(3)
         wait_for(lambda: "follows n4" in cluster.log(3), "node 3 follows node 4")
         cluster.kill(2)
@@ -356,9 +357,7 @@ def test_a_node_that_was_down_meets_new_members():
 
 
 def test_a_damaged_node_meets_a_replaced_leader():
-    # While node 5 is down, node 1 is replaced by a new node, which becomes the leader. Node 5 comes
-    # back with a damaged log, so it asks nobody for votes. It must still learn from the others that
-    # the new node 1 is a member. Otherwise it would refuse its leader, and never be repaired.
+    # While node 5 is down, node 1 is replaced by a new node, which becomes the leader.
     with Cluster(BIN, nodes=5, flags=FAST) as cluster:
         cluster.wait_leader()
         for _ in range(5):
@@ -372,16 +371,18 @@ def test_a_damaged_node_meets_a_replaced_leader():
         cluster.join(1)
         cluster.ctl("members", "replace", "1", f"1={cluster.address(1)}")
         cluster.ctl("transfer", "1")
+        # Node 5 comes back with a damaged log, so it asks nobody for votes.
         cluster.start(5)
+        # Node 5 must still learn from the others that the new node 1 is a member. Otherwise, it
+        # would refuse its leader, and never be repaired.
         wait_for(lambda: "follows n1" in cluster.log(5).partition("damaged")[2],
                  "the damaged node 5 follows node 1")
         cluster.wait_equal(limit=10)
 
 
 def test_a_node_catches_up_through_old_lists_of_members():
-    # Node 3 is down while nodes 4 and 5 join the group. Then node 3 restarts, and gets the missing
-    # log entries from the new leader, node 5. One entry is an old list of members, in which node 5
-    # is still missing. Node 3 must not conclude that node 5 is an outsider and disconnect from it.
+    # Node 3 is down while nodes 4 and 5 join the group. It then gets the missing log entries from
+    # the new leader, node 5.
     with Cluster(BIN, nodes=5, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
@@ -389,20 +390,19 @@ def test_a_node_catches_up_through_old_lists_of_members():
         for node in (4, 5):
             cluster.join(node)
             cluster.ctl("members", "add", f"{node}={cluster.address(node)}")
-            # Add 700 log entries, more than fit into one message. When node 3 catches up later, it
-            # then learns about nodes 4 and 5 from separate messages. In between, it does not know
-            # that its leader, node 5, is a member. That is the situation to test.
+            # Add more log entries than fit into one message, so that node 3 will learn about
+            # nodes 4 and 5 from separate messages.
             cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.ctl("transfer", "5")
+        # Partway through the log, node 3 has a list of members that does not include node 5 yet. It
+        # must not take its leader for an outsider and disconnect.
         cluster.start(3)
         cluster.wait_equal(limit=10)
 
 
 def test_a_new_node_catches_up_although_all_earlier_members_have_left():
-    # The group has a single member, which is replaced three times: node 1 by node 2, then by node
-    # 3, and finally by node 4. Node 4 copies the log from node 3, and learns from this log who the
-    # members are. Partway through, it has not yet reached the entry that adds node 3, so node 3
-    # looks like an outsider. Node 4 must still accept the remaining entries from node 3.
+    # The group's only member is replaced three times: node 1 by node 2, then by node 3, and finally
+    # by node 4.
     with Cluster(BIN, nodes=4, flags=FAST, starts=1) as cluster:
         cluster.wait_leader()
         for node in (2, 3, 4):
@@ -410,6 +410,9 @@ def test_a_new_node_catches_up_although_all_earlier_members_have_left():
             cluster.ctl("bench", "--clients", "1", "--operations", "5000" if node == 3 else "1",
                         peers=leader)
             cluster.join(node)
+            # Node 4 learns who the members are from the log that node 3 sends it. Until the entry
+            # that adds node 3 arrives, node 3 looks like an outsider. Node 4 must still accept its
+            # entries.
             cluster.ctl("members", "replace", str(node - 1), f"{node}={cluster.address(node)}",
                         peers=leader)
             cluster.stop(node - 1)
@@ -428,42 +431,41 @@ def test_a_removed_node_is_not_new_after_a_restart():
 
 
 def test_a_paused_node_meets_new_members():
-    # While node 3 is paused, node 4 joins the group and becomes the leader. When node 3 resumes, it
-    # must accept the new leader, although its own log does not mention node 4. The pause makes this
-    # a different case from a restart, because node 3 keeps its old connections.
+    # While node 3 is paused, node 4 joins the group and becomes the leader. Unlike a restarted
+    # node, node 3 keeps its old connections.
     with Cluster(BIN, nodes=4, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
         cluster.pause(3)
-        # The test needs node 3 to know nothing about node 4. So first write 700 entries, which the
-        # paused node 3 cannot acknowledge. The leader limits the unacknowledged data per follower,
-        # so it will not send node 3 the later entry that adds node 4.
+        # Keep node 3 from hearing of node 4. The leader limits the unacknowledged data per
+        # follower, so after these 700 entries it sends the paused node no more.
         cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.join(4)
         cluster.ctl("members", "add", f"4={cluster.address(4)}")
         cluster.ctl("transfer", "4")
+        # Node 3 must accept the new leader, although its own log does not mention node 4.
         cluster.resume(3)
         cluster.wait_equal(limit=10)
 
 
 def test_a_new_disk_gets_no_vote_from_a_stranger():
-    # Nodes 2 and 3 end up without data. If they elected a leader, committed data would be lost:
-    # 1. Nodes 1 and 2 commit an increment. Node 3 has never run.
-    # 2. Node 1 stops. Node 2 loses its disk and comes back empty.
-    # 3. Node 3 starts for the first time, so it does not know that node 2 once had data. Even so,
-    #    the two must not elect a leader.
+    # Nodes 2 and 3 end up without data. They must not elect a leader, because committed data would
+    # be lost.
     with Cluster(BIN, flags=FAST) as cluster:
         for node in cluster.ids:
             cluster.kill(node)
             shutil.rmtree(cluster.data(node), ignore_errors=True)
+        # Nodes 1 and 2 commit an increment. Node 3 has never run.
         cluster.start(1)
         cluster.start(2)
         cluster.wait_leader()
         cluster.ctl("inc", "hits")
+        # Node 1 stops. Node 2 loses its disk and comes back empty.
         cluster.kill(1)
         cluster.kill(2)
         shutil.rmtree(cluster.data(2))
         cluster.join(2)
+        # Node 3 starts for the first time, so it does not know that node 2 once had data.
         cluster.start(3)
         time.sleep(3)
         expect(cluster.leader() is None, "two nodes without data have elected a leader")
@@ -559,12 +561,12 @@ def test_members_changes_are_refused_with_a_reason():
         said = cluster.ctl("members", "add", f"9={cluster.address(leader)}", code=2).stderr
         expect("node" in said, said)
         expect("not a member" in cluster.ctl("members", "promote", "9", code=2).stderr, "promote 9")
-        # A new node accepts connections only from the nodes in its list of peers. Node 4 starts
-        # with a wrong list that contains only itself, so it could never get the log from the
-        # leader. `tallyctl members add` must refuse to add such a node.
+        # Start node 4 with a wrong list of peers that contains only itself.
         peers_of = cluster.peers
         cluster.peers = lambda node=None: new if node == 4 else peers_of(node)
         cluster.join(4)
+        # A new node accepts connections only from the peers in its list. So node 4 could never get
+        # the log from the leader, and tallyctl must refuse to add it.
         said = cluster.ctl("members", "add", new, code=3).stderr
         expect("knows no member" in said and "--peers" in said, said)
         cluster.kill(4)
@@ -590,12 +592,13 @@ def test_members_changes_are_refused_with_a_reason():
         said = cluster.ctl("members", "replace", str(up), new, code=3).stderr
         expect(f"Did you mean to replace node {down}?" in said, said)
         # The dead node comes back with an empty disk, so it must be added again in place of its old
-        # self. Ask for a dry run of this replacement (--plan). The plan must predict that the group
-        # can then survive one failure, because all three members will be running.
+        # self.
         shutil.rmtree(cluster.data(down))
         cluster.join(down)
         plan = cluster.ctl("--json", "members", "replace", str(down),
                            f"{down}={cluster.address(down)}", "--plan").stdout
+        # All three members will then be running, so the plan must predict that the group can
+        # survive one failure.
         expect(json.loads(plan)["steps"][-1]["may_fail"] == 1, plan)
         cluster.ctl("inc", "hits")
 
@@ -611,16 +614,15 @@ def test_nodes_are_updated_one_after_the_other():
     def versions(cluster):
         return [(node.get("version"), node.get("group_version")) for node in cluster.status()]
 
-    # Update the nodes one by one from protocol version `now` to `now + 1`. The newer version has
-    # more message fields, such as the node's priority, but old and new nodes must still understand
-    # each other. The group as a whole must use the older version (see group_version) until all
-    # nodes are updated.
+    # The protocol version before the update. The next version has more message fields, such as the
+    # node's priority, but old and new nodes must still understand each other.
     now = 11
     with Cluster(BIN, flags=(*FAST, "--priority", "3"),
                  environment={"TALLY_WIRE_VERSION": str(now)}) as cluster:
         cluster.wait_leader()
         with Adders(cluster) as adders:
             for node in (1, 2, 3):
+                # The group as a whole must use the older version until all nodes are updated.
                 expect({group for _, group in versions(cluster)} == {now}, f"{versions(cluster)}")
                 cluster.stop(node)
                 start(cluster, node, now + 1)
@@ -860,18 +862,15 @@ def test_a_full_disk_frees_what_it_can():
         print(f"NOT RUN test_a_full_disk_frees_what_it_can: {why_not}")
         return
     with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:
-        # By default, the node keeps up to 16 MiB of log entries that a snapshot already covers
-        # (kept_log_bytes). When its disk is full, it must delete these entries anyway to make room.
-        # It can delete only whole log files (segments), so make these files small.
+        # The node can make room only by deleting whole log files (segments), so make these files
+        # small.
         config.write("segment_bytes: 1048576")
         config.flush()
         flags = (*FAST, "--config", config.name)
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
-            # Write several log files, so that the node can later make room by deleting them.
-            # Deleting just a little would not help: this test fills even the space that the file
-            # system reserves for root. The node sees no free space until it has deleted more than
-            # the size of that reserve.
+            # Write several log files that the node can delete later. It must delete a lot before it
+            # sees any free space, because this test fills even the file system's reserve for root.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
             # Before filling the disk, wait until the node has finished preparing its next log file,
             # wal-*.new. Otherwise, the node would give up on the unfinished file and free its
@@ -895,10 +894,11 @@ def test_a_full_disk_frees_what_it_can():
             expect(code == 503 and words in text, f"{code} {text}")
             refused = cluster.ctl("--timeout-ms", "1000", "inc", "hits", code=3).stderr
             expect("disk_full" in refused, refused)
-            # The file `filler` keeps the disk full. Shorten it by 300 KiB. This makes enough room
-            # for a snapshot, but not for a new log file. So the node can continue only if it takes
-            # a snapshot and then deletes its old log files.
+            # Free enough room for a snapshot, but not for a new log file. The node can then
+            # continue only if it takes a snapshot and deletes its old log files.
             os.truncate(filler, filler.stat().st_size - (300 << 10))
+            # Normally, the node keeps up to 16 MiB of log entries that a snapshot already covers
+            # (kept_log_bytes). On a full disk, it must delete them anyway.
             until = time.monotonic() + 30
             while "the disk has room again" not in cluster.log(1):
                 expect(time.monotonic() < until, f"full for good: {cluster.status()}")
@@ -1062,11 +1062,11 @@ def test_the_file_node_and_the_log_are_of_one_directory():
         (data / "NODE").write_text(flipped)
         refused("NODE: damaged, its checksum does not fit", "Bring it back from any copy")
         # Try to make the node believe that it has never run. Delete its log, and also the line
-        # `batch` in the file NODE, which records how far the log was written. NODE contains a
-        # checksum, so the node must notice the edit and refuse to start.
+        # `batch` in the file NODE, which records how far the log was written.
         (data / "NODE").write_text(re.sub(r"^batch: \d+\n", "", text, flags=re.MULTILINE))
         for file in data.glob("wal-*"):
             file.unlink()
+        # NODE contains a checksum, so the node must notice the edit and refuse to start.
         refused("NODE: damaged, its checksum does not fit")
         # Replace this node's identity file, NODE, with one from another cluster. The node must
         # notice that the file does not belong to its log, and refuse to start.
@@ -1076,11 +1076,12 @@ def test_the_file_node_and_the_log_are_of_one_directory():
             another.wait_equal()
             another.kill(node)
             shutil.copy(another.data(node) / "NODE", data / "NODE")
+        # The log and the file NODE each store the id of their data directory. The two ids now
+        # differ.
         ids = [re.search(r"directory_id: (\d+)", file.read_text())[1]
                for file in (whole / "NODE", data / "NODE")]
-        # The log and the file NODE each store the id of their data directory, and the two ids now
-        # differ. The node must notice this by itself. So stop its peers, which would otherwise
-        # reject the unknown id in NODE before the node has read its log.
+        # The node must notice this by itself. So stop its peers, which would otherwise reject the
+        # unknown id in NODE before the node has read its log.
         others = [each for each in cluster.ids if each != node]
         for each in others:
             cluster.kill(each)
@@ -1197,9 +1198,7 @@ def test_an_outdated_directory_is_noticed_and_repaired():
 
 def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
     # Each node remembers how long its peers' logs are, so that it can warn a peer that has lost
-    # entries. A peer reports its length when it connects, and the node must save it on disk within
-    # a few seconds. To test this, kill all nodes, and give node 3 an outdated copy of its data
-    # directory. Then restart only nodes 2 and 3. Node 2 must still warn node 3.
+    # entries. It must still know this after it was killed.
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.wait_equal()
@@ -1208,11 +1207,14 @@ def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
         cluster.start(3)
         cluster.ctl("inc", "hits")
         cluster.wait_equal()
+        # Node 3 has just connected and reported the length of its log. Node 2 must save this length
+        # on disk within a few seconds.
         time.sleep(3.5)
         cluster.kill(2)
         cluster.ctl("inc", "hits")
         cluster.kill(1)
         cluster.kill(3)
+        # Give node 3 the outdated copy. Node 1 stays down, so only node 2 can warn node 3.
         shutil.rmtree(cluster.data(3))
         shutil.copytree(cluster.home / "copy", cluster.data(3))
         cluster.start(2)
@@ -1222,8 +1224,7 @@ def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
 
 
 # Only its peers can tell a node that its data directory is an outdated copy. In this test, no peer
-# is running when the node starts. The node must then find out as soon as the first peer connects,
-# before it sends that peer any other message.
+# is running when the node starts.
 def test_an_outdated_directory_is_noticed_later():
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
@@ -1244,6 +1245,8 @@ def test_an_outdated_directory_is_noticed_later():
         shutil.copytree(cluster.home / "copy", cluster.data(3))
         cluster.start(3)
         time.sleep(0.5)
+        # Node 3 must find out as soon as this first peer connects, before it sends the peer any
+        # other message.
         cluster.start(1)
         process = cluster.processes.pop(3)
         expect(process.wait(timeout=20) == 3, cluster.log(3))
@@ -1279,9 +1282,8 @@ def test_the_log_says_that_a_follower_has_lost_entries():
             cluster.wait_equal()
             return f"n{node} lacks entry" in cluster.log(leader)
 
-        # The leader should be the one to notice that the follower has lost an entry. But sometimes
-        # the follower notices first, and the leader then logs nothing. (At startup, the follower's
-        # peers may tell it how long its log used to be.) So try several times.
+        # Try several times, because a peer may tell the follower about its loss at startup. The
+        # leader then has nothing to notice, and logs nothing.
         expect(any(is_noticed_by_leader() for _ in range(20)), cluster.log(leader))
 
 
@@ -1732,11 +1734,10 @@ def test_one_foreign_address_does_not_decide():
         for value in range(1, 13):  # half of the clients try the node of the other cluster first
             expect(good.ctl("inc", "hits", peers=both).stdout == f"{value}\n", "a plain increment")
 
-        # The client knows two addresses. The first is the proxy `wall`, which delivers the
-        # increment but breaks the connection before the answer gets back. The second belongs to a
-        # different cluster, so a retry there cannot help. The client must report that the outcome
-        # is unknown.
+        # This proxy delivers the increment, but breaks the connection before the answer gets back.
         wall = LastWords(good.ports[1], frames=0)
+        # The client's only other address belongs to a different cluster, so a retry there cannot
+        # help. The client must report that the outcome is unknown.
         peers = f"1=127.0.0.1:{wall.port},2={foreign.address(1)}"
         began = time.monotonic()
         done = good.ctl("--timeout-ms", "1500", "--json", "inc", "hits", peers=peers, code=4)

@@ -171,9 +171,8 @@ def test_a_restarted_follower_serves_at_once():
                     expect_within(2, time.monotonic() - began, command)
 
 
-# A redis-py program that tries to use WATCH, which Tally does not support. It tries in two ways:
-# 1. It calls the helper transaction(), which raises the node's error.
-# 2. It sends WATCH itself, ignores the error, and executes the transaction anyway.
+# A redis-py program that tries to use WATCH, which Tally does not support. The first try uses the
+# helper transaction(). The second ignores the error, and executes the transaction anyway.
 WATCHING = """
 import redis, sys
 client = redis.Redis(port=int(sys.argv[1]))
@@ -252,15 +251,12 @@ def test_libraries_count_through_leader_kills():
             "node-redis": ["node", str(HERE / "clients/node_redis.js")],
         }
         environment = dict(os.environ, NODE_PATH=str(NODE_MODULES))
-        # Start two clients for each Redis library listed above:
-        # - The client named "followers" knows only the two followers, which stay up while it runs.
-        # - The client named "all" knows all nodes. It connects first to the leader, which the test
-        #   will kill.
-        #
-        # The files in `files` are stop signals: a client sends increments while its file exists.
+        # These files are stop signals: a client sends increments as long as its file exists.
         files = {where: pathlib.Path(home) / f"count-{where}" for where in ("followers", "all")}
         began = {}
         for name, command in libraries.items():
+            # Start two clients for each library. The client "followers" knows only the two
+            # followers. The client "all" connects first to the leader, which the test will kill.
             for where, ports in (("followers", followers), ("all", everyone)):
                 files[where].touch()
                 words = [*command, f"{name}-{where}", str(files[where]), *ports]
@@ -282,10 +278,9 @@ def test_libraries_count_through_leader_kills():
             time.sleep(1.5)
             cluster.start(killed)
             time.sleep(1)
-            # Rounds 0 and 1 kill the first leader. Round 2 kills the current leader, which may be
-            # any node. The clients named "followers" need their two nodes to stay up, so stop these
-            # clients before round 2. Deleting their file tells them to stop.
             if round_number == 1:
+                # The last round kills the current leader, which may be any node. So first stop the
+                # clients "followers", which need their two nodes to stay up.
                 files["followers"].unlink()
                 for (_, where), process in began.items():
                     if where == "followers":

@@ -72,11 +72,11 @@ def test_idle_connections_lock_out_nobody():
             with connect(cluster.redis_ports[leader], "127.0.0.1") as client:
                 client.sendall(b"INCR hits\r\n")
                 expect(client.recv(100) == b":2\r\n", "others can count with Redis clients")
-            # So far, the idle connections came from another IP address, so the node could still
-            # make room for normal clients. Now open 300 more from the normal clients' own address.
-            # These clients are then locked out, but `tallyctl status` must still work.
+            # The node could make room for the normal clients because the idle connections came from
+            # another IP address. Now open 300 more from the clients' own address.
             for connection in occupy(cluster.ports[leader], hello, 300, "127.0.0.1"):
                 stack.enter_context(connection)
+            # The normal clients are now locked out, but `tallyctl status` must still work.
             said = cluster.ctl("status", peers=only).stdout
             expect("leader" in said, said)
             said = cluster.ctl("--timeout-ms", "1000", "inc", "hits", peers=only, code=3).stderr
@@ -294,10 +294,8 @@ def test_one_address_cannot_take_all_keys():
 
 
 def test_a_few_addresses_cannot_take_all_keys():
-    # The cluster has room for 40 idempotency keys, but increments can use only 38. The other two
-    # are reserved for `tallyctl outcome`, which asks whether an increment was applied. If the
-    # increment's key is unknown, the cluster stores it, so that the increment cannot still be
-    # applied after the user has got the answer.
+    # The cluster has room for 40 idempotency keys, but two of them are reserved for
+    # `tallyctl outcome`.
     with Cluster(BIN, flags=("--keys-max", "40"), redis=True) as cluster:
         leader = cluster.wait_leader()
 
@@ -319,14 +317,16 @@ def test_a_few_addresses_cannot_take_all_keys():
         expect(taken == [19, 10, 5, 2], f"{taken}")
         expect(cluster.ctl("inc", "hits", "--once", "mine").stdout == "37\n", "others have room")
         expect(fill(14) == 1, "the last key")
-        # There is no room for another idempotency key, so this increment is refused. Do not check
-        # the exit code, because it can vary. The outcome is normally "not applied", but it is
-        # "unknown" if a follower has forwarded the increment. The network can duplicate a forwarded
-        # request, so the leader might have refused one copy and applied the other.
+        # There is no room for another idempotency key, so this increment is refused.
         lost = ("inc", "hits", "--once", "lost")
+        # The exit code can vary. If a follower forwards the increment, the outcome is "unknown"
+        # instead of "not applied": the network might duplicate the request, and the leader might
+        # refuse only one copy.
         said = cluster.ctl("--timeout-ms", "2000", *lost, code=None).stderr
         expect("keys_full" in said, said)
         cluster.wait_equal()
+        # `tallyctl outcome` stores the unknown key in the reserved room, so that the increment
+        # cannot be applied after the user has got the answer.
         said = json.loads(cluster.ctl("--json", "outcome", "hits", "--once", "lost", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
         cluster.wait_equal()  # every node checks the limits with its own copy of the keys

@@ -141,15 +141,16 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
   expect_open();
 }
 
-// If the cluster has no room for another idempotency key, retrying is pointless. Here, the refusal
-// has a log index, so it comes from the log and not from an outdated follower. So the client must
-// give up at once, even though the outcome is unknown.
+// If the cluster has no room for another idempotency key, retrying is pointless. The client must
+// give up at once, even if the outcome is unknown.
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
-  // A follower answers like this when it passes on the leader's refusal. It says "unknown" because
-  // the network may have duplicated the request, and the leader may have executed the other copy.
+  // A follower that forwarded the request reports the leader's refusal as "unknown". The network
+  // may have delivered the request twice, and the leader may have refused only one copy.
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
+  // The client can trust the refusal, because its log index (7) shows that it comes from the log,
+  // and not from an outdated follower.
   expect_done(1, Outcome::kUnknown, Reason::kKeysFull);
 }
 
@@ -493,12 +494,13 @@ TEST_F(ClientTest, AnExpiredSessionLeavesAnEarlierAttemptUnknown) {
 }
 
 // A follower answers that the command's outcome is unknown, because the session has expired. The
-// client must report this, and must not repeat the command in a new session. The command may have
-// been applied before the session expired, so repeating it could apply it twice.
+// client must report this.
 TEST_F(ClientTest, AnExpiryThatSpeaksOfOneCopyEndsAsUnknown) {
   answer(sent_command(), Outcome::kUnknown, Reason::kExpired);
   expect_done(1, Outcome::kUnknown, Reason::kExpired);
   EXPECT_EQ(client_->session(), SessionId(0));
+  // The client must not repeat the command in a new session, because it may have been applied
+  // before the old session expired.
   EXPECT_TRUE(silent());
 }
 

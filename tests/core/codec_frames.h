@@ -52,9 +52,8 @@ struct RawFrame {
   uint32_t body_bytes_added = 0;
 };
 
-// Builds a frame, which is an encoded message with checksums, from the parts in `raw`. The
-// checksums are correct even if the content is invalid. Otherwise, the decoder would reject the
-// frame because of the checksums, and would not check the content.
+// Builds a frame from the parts in `raw`. Its checksums are always correct, so that the decoder
+// goes on to check the content, which may be invalid.
 inline std::string raw_frame(const RawFrame& raw) {
   std::string bytes = frame_of(VoteReply{});  // only the header of this frame is used
   bytes.resize(kFrameHeaderBytes);

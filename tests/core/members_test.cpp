@@ -60,9 +60,8 @@ TEST(Members, ANodeThatLostItsDataIsNotTheSameNode) {
       << "the peer has lost its disk, and nobody has replaced it";
 }
 
-// A node knows the members of the group from its own log, and also hears about newer members from
-// its peers. A peer might lie. So its report may add members, but must never remove or replace a
-// member that the log names.
+// A peer can report members that are not in this node's log yet. But a peer might lie, so its
+// report must never remove or replace a member that the log names.
 TEST(MemberLists, AReportOnlyAddsNodes) {
   MemberLists lists;
   lists.set_own({LogIndex(5), {{.id = NodeId(1)}, {.id = NodeId(2), .directory_id = 22}}});
@@ -82,9 +81,8 @@ TEST(MemberLists, AReportOnlyAddsNodes) {
   // Only a peer's latest report counts. So an empty one withdraws what node 2 has said above.
   lists.add_report(NodeId(2), {LogIndex(900), {}});
   EXPECT_FALSE(lists.contains(NodeId(3), 99));
-  // A node trusts a peer's list of members only while that list is newer than its own. This node
-  // knows of node 3 only from node 1's list, which dates from log index 9. Now its own list reaches
-  // index 9 and lacks node 3, so node 3 no longer counts as a member.
+  // A report counts only while its log index is higher than that of the node's own list. Node 1's
+  // report of node 3 has the index 9, so it no longer counts after this call.
   lists.set_own({LogIndex(9), {{.id = NodeId(1)}}});
   EXPECT_TRUE(lists.find(NodeId(3)).empty());
 }
@@ -185,13 +183,13 @@ TEST_F(RaftMembers, ANodeVotesOnlyAfterItHasCaughtUp) {
   EXPECT_EQ(members(3), Members(members_of({1, 2, 3, 4})));
 }
 
-// A learner (a member without a vote) must not become a voter if it has never answered, even if it
-// lacks only a few entries. The simulator found this bug with the seed 271017919: a change of
-// members replaced all voters with such a learner, and the group could never elect a leader again.
+// A learner must not become a voter if it has never answered, even if it lacks only a few entries.
 TEST_F(RaftMembers, ALearnerThatHasNeverAnsweredGetsNoVoteEvenIfTheLogIsShort) {
   group.isolate(4);
   ASSERT_EQ(group.change_members(1, members_of({1, 2, 3, -4})), "");
   while (group.raft(1).is_changing_members()) group.run(1ms);
+  // If this learner replaced all voters, the group could never elect a leader again. The simulator
+  // found this bug with the seed 271017919.
   EXPECT_EQ(group.change_members(1, members_of({4})),
             "node 4 lacks 2 of 2 log entries: let it vote when it has caught up");
 }
@@ -219,12 +217,13 @@ TEST_F(RaftMembers, DuringAChangeAnElectionNeedsBothQuorums) {
   group.deliver(0, 1);
   group.crash(1);
   group.run(200ms);
-  // The voters are changing from {1, 2, 3} to {1, 4, 5}, and node 1 has crashed. Now cut off 4 and
-  // 5. Nodes 2 and 3 are a majority of the old voters, but they must not elect a leader. Their logs
-  // already contain the change, so they also need a majority of the new voters.
+  // The voters are changing from {1, 2, 3} to {1, 4, 5}, but only nodes 2 and 3 can still reach
+  // each other.
   group.isolate(4);
   group.isolate(5);
   group.run(10s);
+  // Nodes 2 and 3 are a majority of the old voters. But their logs already contain the change, so
+  // they also need a majority of the new voters.
   EXPECT_EQ(group.leader(), 0u);
   group.heal();
   group.run(10s);
@@ -244,11 +243,11 @@ TEST_F(RaftMembers, AChangeIsUndoneWithItsEntry) {
   EXPECT_EQ(members(1), Members(members_of({1, 2, 3})));
 }
 
-// A node must ignore a change of the members that a correct leader would never make. Here, a forged
-// entry makes node 3 the only member in a single step. Accepting it would let an attacker remove
-// all honest nodes before anybody notices.
+// A node must ignore a change of the members that a correct leader would never make. Otherwise, an
+// attacker could remove all honest nodes before anybody notices.
 TEST_F(RaftMembers, AForgedChangeThatNoLeaderCanHaveMadeIsIgnored) {
   group.expect_forgery();
+  // The forged entry makes node 3 the only member in a single step.
   const Members wanted(members_of({3}));
   AppendRequest append;
   append.term = Term(9);
@@ -334,15 +333,15 @@ TEST_F(RaftMembers, ARemovedLeaderHandsOverToANodeThatCanWin) {
   EXPECT_NE(group.leader(), 0u);
 }
 
-// Before a follower answers a read, it asks the leader how much of the log it must apply. The
-// leader may reply only after a quorum has confirmed its leadership (§6.4 of the Raft thesis). A
-// follower that asks with the leader's term thereby confirms the leader. So the leader may reply at
-// once, but only if the leader and this follower together form a quorum.
+// When a follower asks for a read index, the leader may reply at once only if the two of them form
+// a quorum. Otherwise, a quorum must first confirm its leadership (§6.4 of the Raft thesis).
 TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   const uint64_t term = group.term(1);
   const auto index_for = [&](NodeNumber from, uint64_t its_term) {
     return group.raft(1).read_index_for(NodeId(from), Term(its_term)).value();
   };
+  // A follower confirms the leader only if it asks with the leader's term. The result 0 means "no
+  // answer yet".
   EXPECT_EQ(index_for(2, term), group.commit(1));
   EXPECT_EQ(index_for(2, term - 1), 0u);
   EXPECT_EQ(index_for(2, term + 1), 0u);
@@ -361,19 +360,19 @@ TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
 }
 
 // A node that is losing its vote may still be needed as the leader (§4.2.2 of the Raft thesis).
-//
-// In a group of two, node 1 gives up its vote. This change takes two log entries, and node 1
-// restarts before node 2 has the second one. Node 2 cannot be elected, because its log is shorter.
-// So node 1 must lead once more and finish the change.
 TEST_F(RaftMembers, ARemovedVoterCanLeadUntilTheChangeIsCommitted) {
   change({1, 2});
+  // In a group of two, node 1 gives up its vote. This change takes two log entries.
   ASSERT_EQ(group.change_members(1, members_of({-1, 2})), "");
   group.deliver(1, 2);
   group.deliver(2, 1);
   ASSERT_FALSE(members(1).is_changing());
   ASSERT_TRUE(members(2).is_changing());
+  // Node 1 restarts before node 2 has the second entry.
   group.drop(1, 2);
   group.restart(1);
+  // Node 2 cannot be elected, because its log is shorter. So node 1 must lead once more and finish
+  // the change.
   group.run(10s);
   EXPECT_EQ(group.leader(), 2u);
   EXPECT_EQ(members(2), Members(members_of({-1, 2})));
@@ -413,10 +412,7 @@ TEST_F(RaftMembers, AcknowledgementsFromBeforeTheRemovalDoNotCount) {
 }
 
 // Tests what `tallyctl unsafe-recover` does. Nodes 1 and 2 are lost for ever, so node 3 forms a new
-// group on its own. The new group must:
-// - contain exactly the data that node 3 had,
-// - be able to add members,
-// - refuse late messages from the lost nodes.
+// group on its own.
 TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   group.propose(1, "kept");
   group.run(200ms);
@@ -431,9 +427,8 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
       media.hard_state.term, {last.index, last.term, last.log_time}, members(3), {.id = NodeId(3)});
   media.hard_state = formed.hard_state;
   media.entries.insert(media.entries.end(), formed.entries.begin(), formed.entries.end());
-  // Continue in a second test cluster, where node 3 starts from the disk contents prepared above
-  // and nodes 1 and 2 stay down. Node 3 never received the committed entry "lost". That loss is
-  // expected here, but the first test cluster would report it as a bug.
+  // Continue in a second test cluster. Node 3 never received the committed entry "lost", and the
+  // first cluster would report this expected loss as a bug.
   RaftCluster next({.node_count = 5, .voter_count = 3});
   next.crash(1);
   next.crash(2);
@@ -441,6 +436,7 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   next.run(5s);
   ASSERT_EQ(next.leader(), 3u) << "it needs nobody else";
   EXPECT_EQ(next.raft(3).members(), Members(members_of({3})));
+  // The new group must contain exactly the data that node 3 had.
   EXPECT_EQ(next.data_at(3, last.index.value()), "kept");
   EXPECT_NE(next.data_at(3, last.index.value() + 1), "lost");
 
@@ -456,11 +452,12 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
   // A node that was given up for lost must not disturb the new group, even after 100 more
-  // elections. To ensure this, form_new_group() has raised node 3's term by far more than 100. So
-  // node 1's term is still the lower one, and node 3 refuses its message.
+  // elections.
   AppendRequest late;
   late.term = Term(group.term(1) + 100);
   next.inject({endpoint_of(NodeId(1)), endpoint_of(NodeId(3)), late});
+  // Node 1's term is still the lower one, because form_new_group() has raised node 3's term by far
+  // more than 100.
   EXPECT_EQ(next.noted(3, NoteKind::append_refused_stale_term), 1u);
   EXPECT_EQ(next.leader(), 3u);
   EXPECT_EQ(next.violation(), "");

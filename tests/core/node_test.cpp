@@ -1,7 +1,8 @@
-// Tests Node, which connects the Raft algorithm of one node with its clock, network, storage and
-// clients. Only node 1 of a group of three is real. Its clock, network and storage are simulated in
-// memory, and the test plays the other two nodes and the clients. It checks when the node writes to
-// storage, when it sends messages, and what it answers.
+// Tests Node, which connects the Raft algorithm with a clock, a network, storage and clients. The
+// tests check when it writes to storage, when it sends messages, and what it answers.
+//
+// Only node 1 is real. Its clock, network and storage are simulated in memory. The test plays the
+// other two nodes and the clients.
 #include "core/node/node.h"
 
 #include <gtest/gtest.h>
@@ -170,11 +171,10 @@ class NodeTest : public ::testing::Test {
   void sync_all() {
     while (storage_.in_flight_) sync();
   }
-  // Completes all writes and lets the node apply the committed entries. Each call of wake() lets
-  // the node do one round of work. A follower acknowledges entries in one round and applies them
-  // only in the next, so one more round is needed after the writes.
+  // Completes all writes and lets the node apply the committed entries.
   void apply_all() {
     sync_all();
+    // A follower acknowledges entries in one call of wake(), and applies them only in the next.
     node_->wake();
   }
   void pass(Duration time) {
@@ -232,15 +232,14 @@ class NodeTest : public ::testing::Test {
     reply.full = says.full;
     receive(2, reply);
   }
-  // Makes the node the leader and opens a session. The log then contains the leader's no-op at
-  // index 1, and the entry that opened the session at index 2. A session's id is the index of that
-  // entry, so the id is 2.
+  // Makes the node the leader and opens a session with the id 2.
   void lead_with_session() {
     start();
     become_leader();
     request(100, OpenSessionRequest{});
     sync_all();
     acknowledge(2);
+    // A session's id is the index of the entry that opened it. Index 1 holds the leader's no-op.
     ASSERT_EQ(answer(100)->index, LogIndex(2));
     network_.sent_.clear();
     storage_.writes_.clear();
@@ -490,10 +489,8 @@ TEST_F(NodeTest, WhenNoQuorumHasRoomWritesAreRefusedAndReadsAreNot) {
   EXPECT_EQ(storage_.writes_.size(), 1u);
 }
 
-// Nodes keep a table of idempotency keys, by which they recognise repeated requests. When the table
-// is full, the leader refuses requests with new keys. But old keys expire only when a log entry
-// with a later timestamp is applied. So the leader must still add log entries, or the table would
-// stay full for ever.
+// Old idempotency keys expire only when a later log entry is applied. So even if the table of keys
+// is full, the leader must add entries, or the table would stay full for ever.
 TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   config_.key_count_max = 1;
   start();
@@ -506,19 +503,20 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   };
   add_once(1);
   expect_answer(1, Outcome::kOk, Reason::kNone);
+  // The table is now full, so the leader refuses a request with a new key.
   add_once(2);
   expect_answer(2, Outcome::kNotApplied, Reason::kKeysFull);
   pass(config_.raft.heartbeat_interval);
   add_once(3);
   expect_answer(3, Outcome::kOk, Reason::kNone);
 
-  // The node now becomes a follower, and its table of keys is still full. Only a new log entry can
-  // make old keys expire, and a follower cannot add one. So when the follower refuses a new key, it
-  // sends the leader a dummy CloseSessionRequest, which makes the leader add an entry.
+  // The node becomes a follower. Its table of keys is still full, so it refuses a new key.
   follow(2, 2);
   request(4, ExecuteOnceRequest{
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
   expect_answer(4, Outcome::kNotApplied, Reason::kKeysFull);
+  // A follower cannot add the log entry that would make old keys expire. So it sends a dummy
+  // CloseSessionRequest, which makes the leader add one.
   const auto* forwarded = last_to<ClientRequest>(2);
   ASSERT_NE(forwarded, nullptr);
   EXPECT_TRUE(std::holds_alternative<CloseSessionRequest>(forwarded->operation));
@@ -586,12 +584,12 @@ TEST_F(NodeTest, TheNumberOfCommandsInAnEntryMayChange) {
   EXPECT_EQ(node_->raft().log().last_index(), LogIndex(4));
 }
 
-// The leader writes a timestamp into each log entry, and these timestamps decide when sessions
-// expire. If the leader's clock jumps forward, for example after the computer was paused, the
-// timestamps must not jump with it. Otherwise, all sessions would expire at once.
+// The timestamps in log entries decide when sessions expire. If the leader's clock jumps forward,
+// the timestamps must not jump with it, or all sessions would expire at once.
 TEST_F(NodeTest, AJumpOfTheClockDoesNotEnterTheLog) {
   lead_with_session();
   const LogTime before = node_->raft().log().last_log_time();
+  // Such a jump happens, for example, when the computer was paused.
   clock_.now_ += std::chrono::hours(1);
   increment(1);
   EXPECT_FALSE(node_->raft().is_leader());
@@ -642,10 +640,8 @@ TEST_F(NodeTest, ADamagedNodeThatIsAloneIsNotToldToWaitForOthers) {
   }
 }
 
-// A node that has been idle for a while makes one more write to its log, without any entries. This
-// helps it to detect disk damage after a restart. An unreadable write at the very end of the log
-// looks harmless, because a crash may have interrupted it. The extra write proves that the write
-// before it was completed. So if that earlier write is unreadable, the disk has damaged it.
+// An idle node makes one extra, empty write to its log, which proves that the previous write was
+// completed. This helps the node to detect disk damage after a restart.
 TEST_F(NodeTest, AnIdleLogIsSealed) {
   lead_with_session();
   increment(1);
@@ -656,6 +652,8 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
     pass(config_.raft.heartbeat_interval);
     keep_leading();
     if (storage_.in_flight_) sync();
+    // Without the second write, damage to the first would look harmless: an unreadable write at the
+    // very end of the log may just have been interrupted by a crash.
     EXPECT_EQ(count(), i < 9 ? 1u : 2u) << i;
   }
   EXPECT_TRUE(storage_.writes_.back().entries.empty());
@@ -663,10 +661,7 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
 }
 
 // A node with a damaged log must get back all entries that were committed when its repair began.
-// Until it has them all, it must not vote, and the leader does not count its acknowledgements.
-//
-// The node gives each repair an id. The leader repeats this id when it tells the node which log
-// index to reach. The node must ignore an index that comes with the id of another repair.
+// Until then, it must not vote, and the leader does not count its acknowledgements.
 TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};
@@ -688,8 +683,11 @@ TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   sync_all();
   const AppendReply stored = *last_to<AppendReply>(3);
   EXPECT_EQ(stored.match_index, LogIndex(1));
+  // The node gives each repair an id, and sends it with its acknowledgements.
   EXPECT_NE(stored.repair, 0u);
 
+  // The leader repeats this id when it tells the node which log index to reach. The node must
+  // ignore an index that comes with the wrong id.
   append.entries.clear();
   append.prev_log_index = LogIndex(1);
   append.prev_log_term = Term(4);
@@ -819,23 +817,22 @@ TEST_F(NodeTest, AReadIndexCoversAllThatWasAnsweredBefore) {
   EXPECT_EQ(answer(2)->index, LogIndex(3));
 }
 
-// Before a follower serves a read, it asks the leader how much of the log it must apply first. The
-// leader normally checks with a quorum that it still leads before it answers. But by asking, the
-// follower already shows that it accepts this leader. In a group of three, the leader and one
-// follower are a quorum, so the leader can answer at once.
+// A follower that asks for a read index thereby confirms that it accepts the leader. In a group of
+// three, these two nodes are a quorum, so the leader can answer at once.
 TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   lead_with_session();
+  // Node 2 wants to serve a read, and asks how much of the log it must apply first.
   receive(2, ClientRequest{5, true, /*forwarded=*/true, ReadIndexRequest{Term(1)}});
   ASSERT_NE(last_to<ClientResponse>(2), nullptr);
   EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 5u);
   EXPECT_EQ(last_to<ClientResponse>(2)->index, LogIndex(2));
   EXPECT_EQ(last_to<ClientResponse>(2)->term, Term(1));
-  // A follower sends the term 0 if it cannot promise that it has not voted in a later term. Such a
-  // request does not confirm the leader. So this time, the leader may answer only after a quorum
-  // has confirmed that it still leads.
+  // A follower sends term 0 if it may have voted in a later term. Such a request does not confirm
+  // the leader.
   network_.sent_.clear();
   receive(2, ClientRequest{6, true, /*forwarded=*/true, ReadIndexRequest{Term(0)}});
   EXPECT_EQ(last_to<ClientResponse>(2), nullptr);
+  // The leader may answer only after a quorum has confirmed that it still leads.
   acknowledge(2);
   ASSERT_NE(last_to<ClientResponse>(2), nullptr);
   EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 6u);
@@ -1024,21 +1021,21 @@ TEST_F(NodeTest, AFollowerPassesARequestOnAndTheAnswerBack) {
   EXPECT_EQ(node_->waiting_count(), 0u);
 }
 
-// To serve a read, a follower asks the leader how far the log is committed, and then answers from
-// its own state. A follower that already has these entries must answer as soon as the leader
-// replies. It must not wait for the next heartbeat to bring the same commit index, because that
-// would delay the client.
+// A follower must not wait for the next heartbeat to learn the commit index that a read needs,
+// because that would delay the client.
 TEST_F(NodeTest, AFollowerAnswersReadsWithoutWaitingForAHeartbeat) {
   start();
   follow(2);
   append_and_commit(1, 0);
   sync();
   get(7);
+  // To serve the read, the follower asks the leader how far the log is committed.
   const ClientRequest* asked = last_to<ClientRequest>(2);
   ASSERT_NE(asked, nullptr);
   ASSERT_TRUE(std::holds_alternative<ReadIndexRequest>(asked->operation));
   EXPECT_EQ(std::get<ReadIndexRequest>(asked->operation).term, Term(1));
   EXPECT_EQ(answer(7), nullptr);
+  // The follower already has entry 1, so it must answer as soon as the leader replies.
   receive(2, read_index(asked->request_id, 1));
   expect_answer(7, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(7)->index, LogIndex(1));
@@ -1095,14 +1092,14 @@ TEST_F(NodeTest, ReadsOfAFollowerShareAQuestionButNotAnOldAnswer) {
   EXPECT_TRUE(noted(NoteKind::forward_answer_late));
 }
 
-// A read can carry a token: the term and index of a log entry, such as the client's last write. The
-// client then accepts an answer from any node that has applied this entry. So such a node can
-// answer without asking the leader.
+// A read can carry a token, which names a log entry such as the client's last write. Any node that
+// has applied this entry can answer without asking the leader.
 TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   start();
   follow(2);
   append_and_commit(1, 1);
   apply_all();
+  // Sends a read whose token consists of `term` and `index`.
   const auto read = [&](uint64_t id, uint64_t term, uint64_t index) {
     request(id, QueryRequest{get_query("hits"), {Term(term), LogIndex(index)}});
   };
@@ -1119,10 +1116,10 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   append_and_commit(2, 2);
   expect_answer(2, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(2)->age, Duration(0));
-  // The tokens (term and index) of these two reads name entries that are not in this group's log.
-  // The first names entry 1 with the wrong term 9. The second names entry 7, which does not exist.
-  // A client could have got such tokens from another group.
+  // A token from another group can name an entry that is not in this log. Here, entry 1 exists, but
+  // its term is not 9.
   read(3, 9, 1);
+  // Entry 7 does not exist at all.
   read(4, 1, 7);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 2));
   expect_answer(3, Outcome::kRejected, Reason::kBadRequest);
@@ -1186,13 +1183,8 @@ TEST_F(NodeTest, AForwardedWriteIsNeverSaidToBeNotApplied) {
   EXPECT_EQ(answer(1)->leader_hint, NodeId(2));
 }
 
-// A follower forwards an increment, and the leader rejects it, for example because the session has
-// expired. The network can deliver a forwarded request twice, and the leader may have executed the
-// other copy. So the follower must report the outcome as unknown.
-//
-// This does not apply if the counter would go out of bounds (Reason::kRefused). The session stores
-// this answer, so every copy has failed in the same way. The follower can then pass the leader's
-// rejection on to the client.
+// The network can deliver a forwarded request twice. If the leader rejects one copy, it may still
+// have executed the other. So the follower must report the outcome as unknown.
 TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
   start();
   follow(3);
@@ -1203,6 +1195,8 @@ TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
     const uint64_t passed = last_to<ClientRequest>(3)->request_id;
     receive(3,
             ClientResponse{.request_id = passed, .outcome = Outcome::kRejected, .reason = reason});
+    // The exception is kRefused: the counter would go out of bounds. The session stores this
+    // answer, so every copy fails in the same way, and the follower can pass the rejection on.
     const bool of_request = reason == Reason::kRefused;
     expect_answer(id, of_request ? Outcome::kRejected : Outcome::kUnknown, reason);
   }
@@ -1376,9 +1370,8 @@ TEST_F(NodeTest, TakesASnapshotAfterSoManyBytesAndCompactsItsLog) {
   EXPECT_EQ(node_->state().state_hash(), hash);
 }
 
-// Building a whole piece of a snapshot in one go would keep the node from applying log entries for
-// too long. So the node must build each piece in short steps. Between two steps, it applies new
-// entries, but does not sleep.
+// The node must build each piece of a snapshot in short steps. Building it in one go would keep the
+// node from applying log entries for too long.
 TEST_F(NodeTest, APieceIsFilledOverSeveralStepsThatComeAtOnce) {
   lead_with_session();
   for (char name = 'a'; name < 'a' + 20; ++name) {
@@ -1392,6 +1385,7 @@ TEST_F(NodeTest, APieceIsFilledOverSeveralStepsThatComeAtOnce) {
   node_->request_snapshot();
   node_->wake();
   EXPECT_FALSE(storage_.snapshot_call_) << "some 4 KiB are not read in one step";
+  // The node must not sleep between two steps.
   EXPECT_EQ(clock_.deadline_, clock_.now_);
   // The node applies more increments while it is still building the snapshot. These increments must
   // not appear in the snapshot, which must show the state at the moment when the node began it.
@@ -1713,14 +1707,14 @@ TEST_F(NodeTest, ALeaderAppliesAtOnceForSomebodyWaits) {
   expect_answer(1, Outcome::kOk, Reason::kNone);
 }
 
-// A follower normally waits a little before it applies committed entries. Here, a client sends a
-// ReadIndexRequest, which means that the client is about to read the follower's state. The follower
-// must then not wait before it applies the entries that this read needs.
+// A follower normally waits a little before it applies committed entries. It must not wait if a
+// client is about to read their effects.
 TEST_F(NodeTest, AFollowerWhoseStateIsReadAppliesAtOnce) {
   start();
   follow(2);
   append_and_commit(1, 0);
   sync();
+  // This request means that the client is about to read the follower's state.
   request(7, ReadIndexRequest{});
   const auto* asked = last_to<ClientRequest>(2);
   ASSERT_NE(asked, nullptr);

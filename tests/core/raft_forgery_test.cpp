@@ -93,10 +93,10 @@ TEST_F(RaftForgery, NoFloodOfMessagesUsesUpTheTerms) {
 }
 
 TEST_F(RaftForgery, ANodeThatWasAwayForYearsCatchesUp) {
-  // Restart nodes 1 and 2 with a huge term, as if they had held elections for years while node 3
-  // was away. The test also replaces their logs with ones that contradict node 3's log, so switch
-  // off the checks of the Raft invariants.
+  // The new logs below contradict node 3's log, so switch off the checks of the Raft invariants.
   three.expect_forgery();
+  // Restart nodes 1 and 2 with a huge term, as if they had held elections for years while node 3
+  // was away.
   for (const NodeNumber node : {1u, 2u}) three.boot(node, {Term(5'000'000'000), kNoNode}, {1, 1});
   three.run(10s);
   EXPECT_NE(three.leader(), 0u);
@@ -166,12 +166,13 @@ TEST_F(RaftForgery, CommittedEntriesStay) {
   EXPECT_EQ(three.raft(3).distrusted(), kNoNode);
 }
 
-// An attacker has rewritten n2's log: a committed entry is replaced, and the log ends with a higher
-// term. This term lets n2 win an election. But the other nodes refuse to overwrite their committed
-// entry, so n2 can commit nothing. The group must therefore elect another leader.
+// A leader with a forged log can commit nothing, because the other nodes refuse to overwrite their
+// committed entries. The group must elect another leader.
 TEST_F(RaftForgery, ALeaderWithForgedEntriesDoesNotStay) {
   three.expect_forgery();
   const uint64_t term = three.term(1);
+  // An attacker replaces a committed entry in n2's log. The forged log ends with a higher term,
+  // which lets n2 win an election.
   three.boot(2, {Term(term + 1), kNoNode}, {1, term + 1, term + 1, term + 1});
   three.elect(2);
   ASSERT_EQ(three.leader(), 2u);

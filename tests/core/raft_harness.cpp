@@ -18,12 +18,13 @@ constexpr size_t kHistoryMax = 4000;
 
 std::string name(NodeNumber node) { return fmt::format("n{}", node); }
 
-// The test harness throws this exception when a CHECK fails, so that only the current test fails
-// and the program goes on. The Raft object is then in an unknown state, and must not be used again.
-// For that reason, only tests may turn a CHECK into an exception.
+// The harness throws this exception when a CHECK fails, so that only the current test fails and the
+// program goes on.
 struct CheckFailure : std::runtime_error {
   using std::runtime_error::runtime_error;
 };
+// Only tests may turn a CHECK into an exception, because the Raft object is then in an unknown
+// state and must not be used again.
 void throw_check_failure(const std::string& message) { throw CheckFailure(message); }
 
 // While an object of this class exists, a failed CHECK throws a CheckFailure.

@@ -116,6 +116,8 @@ void RaftInvariants::check_log_matching(const Raft& raft) {
   for (LogIndex i = log.base_index() + 1; i <= log.last_index(); ++i) {
     const Entry& entry = log.at(i);
     const Known here{entry, log.term_at(i - 1)};
+    // Log Matching: entries with the same index and term must also have the same content and the
+    // same previous term.
     const Known& known = entries_.emplace(std::pair{i, entry.term}, here).first->second;
     if (!(known.entry == entry) || known.previous_term != here.previous_term) {
       fail(fmt::format("{}: entry {} of term {} differs from another node's", name(raft.id()),
@@ -130,18 +132,14 @@ void RaftInvariants::check_log_matching(const Raft& raft) {
   }
 }
 
-// Checks these rules for committed entries:
-// - Different nodes never commit different entries at the same index (state machine safety).
-// - Every committed entry is durable on a quorum.
-// - A follower commits only what a leader has committed.
-// - A leader never commits an entry of an older term merely because a quorum stores it (§3.6.2 of
-//   the Raft thesis).
+// Checks that the node was allowed to commit its entries, and adds the new ones to `committed_`.
 void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
                                       const std::vector<const Media*>& media) {
   const size_t commit = raft.commit_index().value();
   const std::vector<Entry> log = copy_of(raft.log());
   const std::string who = name(raft.id());
   if (commit > log.size()) return fail(who + ": committed beyond its log");
+  // Different nodes never commit different entries at the same index (state machine safety).
   const size_t known = std::min(commit, committed_.size());
   if (!starts_with(log, committed_, known)) {
     return fail(fmt::format("{}: committed up to {}, but not what others did", who, commit));
@@ -151,9 +149,12 @@ void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
   // and then step down in a single step. So also accept a node that was still the leader at the
   // previous check.
   if (!raft.is_leader() && !seen.leader) fail(who + ": a follower commits what no leader has");
+  // A leader never commits an entry of an older term merely because a quorum stores it (§3.6.2 of
+  // the Raft thesis).
   if (log[commit - 1].term != (raft.is_leader() ? raft.term() : seen.hard_state.term)) {
     fail(fmt::format("{}: commits {} of an older term by counting", who, commit));
   }
+  // Every committed entry must be durable on a quorum.
   for (size_t i = committed_.size(); i < commit; ++i) {
     std::vector<NodeId> holders;
     for (size_t node = 0; node < media.size(); ++node) {

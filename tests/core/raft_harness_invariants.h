@@ -1,9 +1,7 @@
 // Checks the invariants of Raft after every step of a simulated group. They must hold whatever the
-// network, the disks and the clocks do: the rules of figure 3.2 of the Raft thesis, and the rules
-// about durability in §3.8 and §10.2.1.
+// network, the disks and the clocks do.
 //
-// This class can see all nodes and their disks at the same time. It reports only the first
-// violation, because later violations are mostly consequences of the first.
+// They come from the Raft thesis: figure 3.2, and the rules about durability in §3.8 and §10.2.1.
 #pragma once
 
 #include <cstdint>
@@ -25,6 +23,7 @@ struct Media {
   std::vector<Entry> entries;  // entries[i] has the index i + 1
 };
 
+// Sees all nodes and their disks at the same time.
 class RaftInvariants {
  public:
   // Called when a node starts or restarts. The checks need to know this, because a restart resets
@@ -46,6 +45,7 @@ class RaftInvariants {
   // some of these messages, so the invariants can break.
   void expect_forgery() { expects_forgery_ = true; }
 
+  // Returns only the first violation, because later ones are mostly its consequences.
   const std::string& violation() const { return violation_; }
   // Returns all entries that were ever committed, in the order of their indexes.
   const std::vector<Entry>& committed() const { return committed_; }
@@ -59,9 +59,8 @@ class RaftInvariants {
     bool leader = false;
     std::vector<Entry> log;
   };
-  // A log entry that some node has stored, together with the term of the entry before it. If
-  // another log has an entry with the same index and term, then its content and its previous term
-  // must be the same, too (Raft's Log Matching property).
+  // A log entry that some node has stored, and the term of the entry before it. Used to check
+  // Raft's Log Matching property.
   struct Known {
     Entry entry;
     Term previous_term;

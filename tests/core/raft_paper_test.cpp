@@ -287,9 +287,8 @@ TEST_F(RaftPaper, ALeaderSendsAgainUntilAllFollowersStore) {
   EXPECT_EQ(three.data_at(3, 2), "a");
 }
 
-// A follower may commit only entries that it knows to match the leader's log. Here, the leader's
-// heartbeat says that entry 3 is committed, but confirms a match only up to entry 1. So the
-// follower must commit only entry 1 (figure 3.1 of the thesis, AppendEntries, step 5).
+// A follower may commit only entries that it knows to match the leader's log (figure 3.1 of the
+// thesis, AppendEntries, step 5).
 TEST_F(RaftPaper, AHeartbeatCommitsNoMoreThanItVerifies) {
   three.boot(1, at_term(2), {1, 2});
   three.boot(3, at_term(2), {1, 2});
@@ -297,6 +296,7 @@ TEST_F(RaftPaper, AHeartbeatCommitsNoMoreThanItVerifies) {
   three.cut(1, 2);
   three.elect(1);
   ASSERT_EQ(three.commit(1), 3u);
+  // This heartbeat says that entry 3 is committed, but confirms a match only up to entry 1.
   send(three, 1, 2, append_request(3, {1, 1}, 3));
   EXPECT_EQ(three.commit(2), 1u);
 }
@@ -523,16 +523,17 @@ TEST_F(RaftPaper, TheServerWithTheHighestPriorityTakesOverOnceItHasCaughtUp) {
   EXPECT_EQ(three.violation(), "");
 }
 
-// All links are cut except those of n1, so only n1 can win an election. But n5 has a higher
-// priority, so n1 keeps handing over to n5, which never gets enough votes. Clients have to wait
-// during each attempt, so n1 must not try too often.
+// Clients have to wait while the leader tries to hand over. So if the preferred node cannot win an
+// election, the leader must not try too often.
 TEST_F(RaftPaper, APriorityThatCannotBeMetDisturbsLittle) {
   five.elect(1);
+  // Cut all links except those of n1, so that only n1 can win an election.
   for (NodeNumber a : {2u, 3u, 4u, 5u}) {
     for (NodeNumber b : {2u, 3u, 4u, 5u}) {
       if (a != b) five.cut(a, b);
     }
   }
+  // n1 will keep handing over to n5, which has a higher priority but never gets enough votes.
   five.set_priority(5, 5);
   // Propose fewer entries in builds with sanitizers. The harness checks the logs of all nodes after
   // each event, and sanitizers make this very slow.
@@ -546,9 +547,8 @@ TEST_F(RaftPaper, APriorityThatCannotBeMetDisturbsLittle) {
   EXPECT_EQ(five.violation(), "");
 }
 
-// The leader hands leadership over to n2, which must be elected at once and skip the usual pre-vote
-// round. Followers normally refuse to vote just after they have heard from their leader. Here they
-// must vote anyway, because the leader itself wants the election.
+// Followers normally refuse to vote just after they have heard from their leader. During a handover
+// they must vote anyway, because the leader itself wants the election.
 TEST_F(RaftPaper, ATransferDisregardsTheProtectionOfTheLeader) {
   three.elect(1);
   three.forget_notes();
@@ -557,6 +557,7 @@ TEST_F(RaftPaper, ATransferDisregardsTheProtectionOfTheLeader) {
   EXPECT_EQ(three.leader(), 2u);
   EXPECT_EQ(three.term(2), 2u);
   EXPECT_EQ(three.noted(3, NoteKind::vote_granted), 1u);
+  // n2 must skip the usual pre-vote round, so that it is elected at once.
   EXPECT_EQ(three.noted(3, NoteKind::pre_vote_granted), 0u);
   EXPECT_TRUE(three.propose(2, "b"));
 }
@@ -763,17 +764,16 @@ TEST_F(RaftPaper, AReadDoesNotCountAnswersFromBeforeIt) {
 
 // A leader confirms reads with numbered rounds of heartbeats. The numbers start again in every
 // term, so the answer to an old heartbeat can look current. Such an answer must not confirm a read.
-//
-// Here, node 1 leads in term 1 and again in term 3. One of its heartbeats from term 1 is delivered
-// and answered only in term 3.
 TEST_F(RaftPaper, AReadIsNotConfirmedByAnswersToAnEarlierLeadership) {
   three.elect(1);
   three.read(1);
   three.read(1);
+  // Keep a copy of a heartbeat from term 1.
   const auto late = newest<AppendRequest>(three, 1, 2);
   three.deliver_all();
   three.elect(2);
   three.elect(1);
+  // Node 1 now leads again, in term 3. Deliver the old heartbeat, so that node 2 answers it.
   send(three, 1, 2, late);
   three.deliver_all();
   three.isolate(1);
@@ -968,16 +968,15 @@ TEST_F(RaftPaper, ALeaderWithALeaseAnswersReadsAlone) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
-// The followers wrongly believe that the leader's process has ended, and elect a new leader. But
-// the old leader still has its lease: a period in which it answers reads without asking the
-// followers. These reads would miss new writes, so the new leader must commit nothing until the
-// lease has expired.
+// During its lease, the old leader answers reads without asking the followers. These reads would
+// miss new writes, so a new leader must commit nothing until the lease has expired.
 TEST_F(RaftPaper, ANewLeaderCommitsNothingDuringTheLeaseOfTheOldOne) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
   cluster.propose(1, "a");
   cluster.deliver_all();
   cluster.isolate(1);
+  // The followers wrongly believe that the leader's process has ended, and elect a new leader.
   for (NodeNumber i : {2u, 3u}) cluster.step(i, {PeerGone{NodeId(1)}});
   cluster.run(20ms);
   ASSERT_EQ(cluster.role(2), Role::kLeader);
@@ -990,10 +989,8 @@ TEST_F(RaftPaper, ANewLeaderCommitsNothingDuringTheLeaseOfTheOldOne) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
-// While a leader has a lease, it answers reads without asking its followers. These reads would miss
-// the writes of a new leader, so a new leader must commit nothing until the lease has expired.
-// Heartbeats tell all followers how long the lease lasts. A follower forgets this when it restarts,
-// and must learn it again from the next heartbeat.
+// Heartbeats tell the followers how long the leader's lease lasts. A follower forgets this when it
+// restarts, and must learn it again from the next heartbeat.
 TEST_F(RaftPaper, ARestartedNodeLearnsOfTheLeaseAgain) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
@@ -1005,7 +1002,9 @@ TEST_F(RaftPaper, ARestartedNodeLearnsOfTheLeaseAgain) {
   for (NodeNumber i : {2u, 3u}) cluster.step(i, {PeerGone{NodeId(1)}});
   cluster.run(20ms);
   ASSERT_EQ(cluster.role(2), Role::kLeader);
+  // The old leader still has its lease, so it answers reads without asking the followers.
   EXPECT_EQ(cluster.read_ready(cluster.read(1)), LogIndex(1));
+  // These reads would miss new writes, so the new leader must not commit anything yet.
   EXPECT_LT(cluster.commit(2), 2u);
   EXPECT_EQ(cluster.violation(), "");
 }
@@ -1022,19 +1021,19 @@ TEST_F(RaftPaper, AfterATransferTheNewLeaderNeedNotWaitForALease) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
-// The leader asks node 2 to take over, but nothing happens. The request may merely be delayed, so
-// node 2 could still take over at any moment. It would then commit writes without waiting for the
-// old leader's lease to expire. So for the rest of its term, the old leader must not rely on a
-// lease, and must ask a quorum before it answers reads.
+// After a failed handover, the leader must not rely on a lease for the rest of its term.
 TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
   cluster.step(1, {Transfer{NodeId(2)}});
+  // The request to take over is lost, but the leader must assume that it is only delayed. Node 2
+  // could then take over at any moment, and would commit writes without waiting for the lease.
   cluster.drop(1, 2);
   cluster.run(1100ms);
   ASSERT_EQ(cluster.leader(), 1u);
   ASSERT_TRUE(cluster.propose(1, "a"));
   cluster.deliver_all();
+  // The leader must ask a quorum before it answers a read.
   EXPECT_FALSE(cluster.read_ready(cluster.read(1)).has_value());
   EXPECT_EQ(cluster.violation(), "");
 }

@@ -94,12 +94,12 @@ struct Action {
   uint64_t b;
 };
 
-// A list of random actions. If the list makes the test fail, the library rapidcheck shortens it by
-// trying to remove one part at a time. A shortened list remembers the size (`chunk`) and the
-// position (`at`) of the removed part, so that the search can continue from there.
+// A list of random actions. If it makes the test fail, the library rapidcheck shortens it by
+// removing one part at a time.
 struct Actions {
   std::vector<Action> list;
   size_t chunk = 0;  // how many actions the last attempt removed; 0 at the start
+  // The position of the last removed part. smaller() tries its next removal here.
   size_t at = 0;
 };
 
@@ -113,12 +113,11 @@ void showValue(const Actions& actions, std::ostream& out) {
 
 // Returns shorter versions of a failing list of actions, for rapidcheck to try. Each version leaves
 // out one part: first a half, then a quarter, and so on down to a single action.
-//
-// After a successful removal, the search continues from the same place. rapidcheck's built-in
-// method would start from the beginning each time, which is too slow.
 rc::Seq<Actions> smaller(const Actions& actions) {
   std::vector<std::pair<size_t, size_t>> cuts;  // size and position of the part to remove
   const size_t size = actions.list.size();
+  // Continue where the last successful removal was. rapidcheck's built-in method would start from
+  // the beginning each time, which is too slow.
   size_t at = actions.at;
   for (size_t chunk = actions.chunk == 0 ? (size + 1) / 2 : actions.chunk; chunk > 0; chunk /= 2) {
     for (; at < size; at += chunk) cuts.emplace_back(chunk, at);
@@ -415,9 +414,8 @@ RC_GTEST_PROP(RaftProperty, NoInvariantBreaksInAShrinkableWorld, ()) {
   if (!wrong.empty()) fail(wrong);
 }
 
-// When a list of random actions makes a test fail, the list is shrunk to the actions that matter.
-// Even for 400 actions, this must take only a few attempts. Each attempt is a whole test run, and a
-// developer is waiting for the result.
+// Shrinking a failing list of 400 actions must take only a few attempts. Each attempt is a whole
+// test run, and a developer is waiting for the result.
 TEST(RaftProperty, ALongListShrinksInFewRuns) {
   Actions actions;
   actions.list.assign(400, Action{Kind::kRun, 0, 0});

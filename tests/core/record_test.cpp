@@ -123,13 +123,13 @@ TEST(Record, ExampleInReadme) { EXPECT_EQ(readme_example("record"), hex_of(one_r
 
 #ifndef TALLY_SANITIZED
 // Small Bytes values share memory blocks, and a block is freed only when all its values are gone.
-// So one long-lived log entry could keep a whole block of dead values in memory. To prevent this,
-// Bytes::passing() puts short-lived data, such as the name in a request, into separate blocks.
+// Short-lived data needs separate blocks, or one log entry could keep many dead values in memory.
 TEST(Bytes, WhatPassesDoesNotLieBesideWhatStays) {
   std::vector<Bytes> log;
   const void* passing = nullptr;
   size_t apart = 0;
   for (int i = 0; i < 1000; ++i) {
+    // This stands for short-lived data, such as the name in a request.
     passing = Bytes::passing(std::string(200, 'x')).view().data();
     log.emplace_back(Bytes("an entry"));
     ASSERT_NE(passing, log.back().view().data());

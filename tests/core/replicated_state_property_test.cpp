@@ -133,9 +133,7 @@ class Model {
     return answer_first(key.done, step.request, index);
   }
 
-  // Returns true if the table of idempotency keys has room for the key of `step`. No single client
-  // address may fill the table. So an address may add a key only while it holds fewer keys than the
-  // table has free places.
+  // Returns true if the table of idempotency keys has room for the key of `step`.
   bool has_room_for_key(const Step& step) const {
     if (keys_.size() >= step.count_max) return false;
     // Count the keys that this address holds. Asking for a command's outcome also stores a key.
@@ -145,6 +143,8 @@ class Model {
       const bool was_question = each.second.done.result.reason == Reason::kNeverApplied;
       return each.second.origin == step.origin && was_question == step.request.asks;
     }));
+    // An address must stop when it holds as many keys as there are free places left. It thus takes
+    // only about half of the available space, and leaves the rest for other addresses.
     return step.origin == 0 ||
            held < std::min<uint64_t>(step.count_max - keys_.size(), kOriginKeyCountMax);
   }

@@ -190,13 +190,14 @@ TEST_F(ReplicatedStateTest, RepeatedSequenceIsAnsweredNotExecuted) {
   EXPECT_EQ(hits(), 6);
 }
 
-// If a different command arrives with a sequence number that was already used, it must be rejected.
-// It must not get the answer stored for that number. Otherwise, an attacker could send a command
-// with a client's next sequence number. The client's own increment would then get the attacker's
-// stored "OK", without being executed.
+// If a different command reuses a sequence number, it must be rejected. It must not get the answer
+// that is stored for that number.
 TEST_F(ReplicatedStateTest, AnAnswerBelongsToOneCommand) {
   const SessionId session = opened();
+  // An attacker sends a command with the client's next sequence number.
   const Result first = add(session, 1, 0, 1, "junk");
+  // If the client's increment got the attacker's stored "OK", it would seem to succeed without
+  // being executed.
   EXPECT_EQ(add(session, 1, 5), rejected(Reason::kOtherCommand)) << "another counter";
   EXPECT_EQ(add(session, 1, 5, 1, "junk"), rejected(Reason::kOtherCommand)) << "another delta";
   EXPECT_EQ(add_within(session, 1, 0, 0, 9), rejected(Reason::kOtherCommand)) << "other bounds";
@@ -291,10 +292,10 @@ TEST_F(ReplicatedStateTest, TheKeysOfOneAddressLeaveRoomForOthers) {
 }
 
 // A few clients must not be able to fill the table of idempotency keys. So each client address may
-// take only half of the free space. In a table for 16 keys, the first address can store 8 keys, the
-// second 4, and so on.
+// take only half of the free space.
 TEST_F(ReplicatedStateTest, AFewAddressesCannotFillTheTableOfKeys) {
   uint64_t last_key = 0;
+  // Adds keys from one address to a table for 16 keys. Returns how many were accepted.
   const auto fill = [&](uint64_t origin) {
     int count = 0;
     const auto add = [&] {
@@ -534,12 +535,13 @@ class StateHashTest : public ReplicatedStateTest {
   // These tests compare two states, but commands always go to `state_`. Swapping it with `other_`
   // lets a test send commands to the second state.
   void swap() { std::swap(state_, other_); }
-  // Makes the sessions in `state_` and `other_` forget their answers to earlier commands, and
-  // brings both states to the same log index. The answers and the index are part of the hash, and
-  // would otherwise hide whether the change under test affects the hash.
+  // Removes unrelated differences between the two states. They would change the hash, and so hide
+  // whether the change under test affects it.
   void forget_answers() {
     for (int i = 0; i < 2; ++i) {
+      // Bring both states to the same log index.
       while (state_.applied_index() < LogIndex(10)) noop();
+      // Make the session forget its answers to earlier commands.
       add(SessionId(1), 10, 0, 10, "none");
       swap();
     }

@@ -187,12 +187,12 @@ TEST(Snapshot, ALaterFormatIsNamed) {
   EXPECT_NE(loader.add(piece).find("format 5"), std::string::npos);
 }
 
-// A snapshot is a list of items, such as one for each client session. It is sent in pieces, with
-// one round trip for each piece. Even if the configured piece size is a single byte, a piece must
-// hold at least one whole item. Otherwise, sending would be far too slow.
+// Each piece of a snapshot must hold at least one whole item, such as a session. Sending a piece
+// takes a round trip, so smaller pieces would be far too slow.
 TEST(Snapshot, APieceHasRoomForAWholeItem) {
   ReplicatedState state = counter_state();
   state.apply({LogIndex(1), Term(1), LogTime(1), EntryType::kCommand, open_data()});
+  // Ask for pieces of a single byte.
   EXPECT_EQ(read_all(state, 1).size(), 3u) << "the start, the session and the end";
 }
 

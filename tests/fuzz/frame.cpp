@@ -1,9 +1,5 @@
 // Fuzz target for the bytes that arrive from other nodes, or from clients that use Tally's own
 // protocol. `./dev fuzz frame` builds and runs it.
-//
-// The target first decodes the raw input. Nearly all inputs fail there because of their checksums,
-// so it also wraps the input in frames with correct checksums. Whatever can be decoded is then
-// encoded and decoded again.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -39,6 +35,7 @@ void read_stream(std::string_view bytes) {
     }
     CHECK(consumed > 0 && consumed <= bytes.size());
     bytes.remove_prefix(consumed);
+    // Whatever can be decoded must also survive being encoded and decoded again.
     std::string again;
     if (net) {
       encode_net_frame(message, again);
@@ -89,6 +86,8 @@ std::string core_frame(std::string_view data) {
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   tally::read_stream(bytes);
+  // Nearly all raw inputs fail because of their checksums. So also wrap the input in frames with
+  // correct checksums.
   tally::read_stream(tally::net_frame(bytes));
   tally::read_stream(tally::core_frame(bytes));
   return 0;

@@ -259,12 +259,11 @@ class PeerFuzz {
                        .operation = CloseSessionRequest{SessionId(1'000'000)}}});
   }
 
-  // Checks that the group serves requests again once the forged messages have stopped. Forged
-  // messages may have raised one node's term throughout the attack. As a defence, each node limits
-  // how fast its term can rise, so the other nodes may need just as long to catch up. The time
-  // limit is therefore the duration of the attack plus one minute.
+  // Checks that the group serves requests again once the forged messages have stopped.
   void expect_service() {
     served_ = false;
+    // The attack may have raised one node's term the whole time. Each node limits how fast its term
+    // can rise, so the others may need as long as the attack lasted to catch up.
     const Time until = now_ + (now_ - kBegin) + std::chrono::seconds(60);
     while (!served_) {
       CHECK(now_ < until, "the group does not serve any more");

@@ -1,8 +1,5 @@
-// Fuzz target for everything that a Redis client can send. `./dev fuzz resp` builds and runs it.
-//
-// It tests the parser alone, which must find the same commands no matter how the bytes are split
-// into parts. It also tests the whole Redis front end through a socket. The node behind the front
-// end is simulated, and the input decides what this node answers.
+// Fuzz target for everything that a Redis client can send. `./dev fuzz resp` builds and runs it. It
+// tests the parser alone, and also the whole Redis front end with a fake node behind it.
 #include "net/redis/resp.h"
 
 #include <sys/socket.h>

@@ -51,10 +51,10 @@ class BatchingTest : public testing::Test {
 TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
   EXPECT_EQ(batching_.deaf_until(), Time::min());
   turn(microseconds(0), 110, 100);
-  EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   // While the leader commits a batch, it pauses reading from its clients, so that their requests
-  // pile up into a larger batch. deaf_until() is the end of this pause. Only new entries from
-  // clients extend the pause. The five entries added here are not from clients (`heard` is false).
+  // pile up into a larger batch. deaf_until() is the end of this pause.
+  EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
+  // Only new entries from clients extend the pause. These five entries are not from clients.
   turn(microseconds(300), 115, 105, /*heard=*/false);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.keeps());
@@ -99,8 +99,7 @@ TEST_F(BatchingTest, NeverWaitsLongerThanItLeavesClientsAlone) {
 }
 
 // A client usually sends its next request as soon as it gets an answer. So after a commit, the
-// leader waits briefly for as many requests as it has just answered. Here, one log entry contains
-// 40 commands, so the leader must wait for 40 requests, and not just for one.
+// leader waits briefly for as many requests as it has just answered.
 TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
   const auto turn_with = [&](uint64_t last, uint64_t committed, uint64_t applied_count) {
     batching_.on_turn({.began = kStart,
@@ -113,6 +112,7 @@ TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
                        .applied_count = applied_count});
   };
   turn_with(101, 100, 5000);
+  // This one log entry contains 40 commands, so the leader must wait for 40 requests.
   turn_with(101, 101, 5040);
   ASSERT_TRUE(batching_.keeps());
   EXPECT_FALSE(batching_.is_over(kStart - microseconds(1), 39));
@@ -135,11 +135,11 @@ TEST_F(BatchingTest, WaitsForFewConnectionsOnly) {
   EXPECT_TRUE(batching_.keeps());
 }
 
-// After a commit, the leader delays the next batch, so that the clients that it has just answered
-// can add their next requests. It must not delay the batch if it has answered nobody, for example
-// because the entries came from an earlier leader.
+// After a commit, the leader normally waits for the next requests of the clients that it has just
+// answered. If it has answered nobody, it must not wait.
 TEST_F(BatchingTest, WaitsForNobodyWhenNobodyWasAnswered) {
   turn(microseconds(0), 200, 100);
+  // The commit answers no client, for example because the entries came from an earlier leader.
   turn(microseconds(300), 200, 200, true, true, 0);
   EXPECT_FALSE(batching_.keeps());
 }
@@ -160,19 +160,21 @@ TEST_F(BatchingTest, WhoLeadsNoLongerKeepsNothing) {
 }
 
 TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
+  // After a commit, the leader waits for its ten clients' next requests, to batch them. But one
+  // client is always too slow.
   for (int i = 0; i < 8; ++i) {
     batch(10, 9);
     EXPECT_TRUE(waited_) << i;
   }
+  // After eight such batches, the leader almost stops waiting.
   int waited = 0;
   for (int i = 0; i < 640; ++i) {
     batch(10, 9);
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // After a commit, the leader may wait for its clients' next requests, to batch them. Above, one
-  // of the ten clients was always too slow, so the leader has almost stopped waiting. Now all ten
-  // are fast enough. The leader must notice this, and wait after every commit again.
+  // Now all ten clients are fast enough. The leader must notice this, and wait after every commit
+  // again.
   for (int i = 0; i < 64; ++i) batch(10, 10);
   EXPECT_TRUE(waited_);
   batch(10, 10);

@@ -46,18 +46,19 @@ TEST_F(ClientSlotsTest, OneAddressMayUseAllSlots) {
 TEST_F(ClientSlotsTest, OthersGetAPlaceFromTheAddressWithTheMost) {
   for (const uint64_t client : {1u, 2u, 3u, 4u}) come(client, 7);
   slots_.touch(clients_.at(1));
+  // Address 7 now holds all four connection slots. A new client gets in only if taking a slot from
+  // another address makes the shares more even.
   EXPECT_TRUE(come(5, 8));
   EXPECT_EQ(displaced_, 2u) << "the client that has been silent for longest";
   EXPECT_TRUE(come(6, 9));
   EXPECT_EQ(displaced_, 3u);
-  // All slots are in use now. A new client gets in only if taking a slot from another IP address
-  // makes the shares more even.
-  //
-  // Address 7 has two slots and address 8 has one. Moving a slot would be just as uneven.
+  // Client 7 tries to connect from address 8, which has one slot. Address 7 has two, so moving a
+  // slot would leave the shares just as uneven.
   EXPECT_FALSE(come(7, 8));
   // Address 7 already has the most slots.
   EXPECT_FALSE(come(7, 7));
-  // Address 10 has no slot yet, so it gets one from address 7.
+  // Client 7 now tries from a new address, 10. It gets the slot of client 4, whose address is the
+  // only one with two slots.
   EXPECT_TRUE(come(7, 10));
   EXPECT_EQ(displaced_, 4u);
   EXPECT_FALSE(come(8, 11)) << "each of the four addresses has one slot";

@@ -76,9 +76,9 @@ TEST_F(ConnectionTest, ANameIsLookedUpAndEachOfItsAddressesTried) {
   close(listening);
 }
 
-// A node limits what the clients of one IP address may use, such as the number of sessions. So it
-// must know a client's address even if the client disconnects before its requests are handled.
-// Otherwise, a client could escape these limits by disconnecting.
+// A node must know a client's IP address even after the client has disconnected. Otherwise, a
+// client could escape the limits per address, such as the number of sessions, by disconnecting
+// early.
 TEST_F(ConnectionTest, TheAddressOfAClientIsKnownAfterItHasDisconnected) {
   std::string error;
   const int listening = listen_on("127.0.0.1:0", error);

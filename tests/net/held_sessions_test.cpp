@@ -47,10 +47,10 @@ TEST_F(HeldSessionsTest, RequestsWithoutAnAnswerCount) {
   EXPECT_TRUE(open(1));
 }
 
-// Clients from 10,000 addresses each open one session, which then ends. HeldSessions normally looks
-// for an address's ended sessions only when that address reaches its limit. Here, no address does.
-// HeldSessions must still forget the ended sessions, or its memory would grow with every address.
+// HeldSessions must forget ended sessions, or its memory would grow with every client address.
 TEST_F(HeldSessionsTest, ManyAddressesComeAndGo) {
+  // HeldSessions normally looks for an address's ended sessions only when that address reaches its
+  // limit. Here, no address does: each opens one session, which then ends.
   for (uint64_t origin = 1; origin <= 10'000; ++origin) {
     EXPECT_TRUE(open(origin));
     open_.clear();

@@ -37,6 +37,7 @@ TEST(LoopThreads, KeepsTheLoopOnOneThreadWhileNobodyIsAwayLong) {
 TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
   constexpr milliseconds kPatience(5);
   LoopThreads threads(kPatience);
+  // How often the event loop has run since the other thread took over.
   std::atomic<int> others = 0;
   std::atomic<bool> back = false;
   bool went = false;
@@ -53,6 +54,7 @@ TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
         left = monotonic_now();
         inside = false;
         const bool kept = threads.block([&] {
+          // Stay blocked until the other thread has run the event loop three times.
           while (others < 3) std::this_thread::sleep_for(milliseconds(1));
         });
         EXPECT_FALSE(kept);
@@ -64,8 +66,8 @@ TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
     } else {
       EXPECT_NE(std::this_thread::get_id(), stuck);
       if (others == 0) taken_over = monotonic_now();
-      // The first thread stays blocked until `others` reaches 3. Until then, this thread must not
-      // be allowed to block too, or no thread would be left to run the event loop.
+      // This thread has taken over from the `stuck` thread. While that one is blocked, this one
+      // must not block too, or no thread would be left to run the event loop.
       if (others < 3) {
         EXPECT_FALSE(threads.may_block());
       }
@@ -84,9 +86,8 @@ void wait_for(const std::atomic<bool>& flag) {
   while (!flag) std::this_thread::sleep_for(milliseconds(1));
 }
 
-// LoopThreads has two threads: when the one that runs the event loop blocks, the other takes over.
-// Here, the first thread blocks, and later the second. The first thread then ends the event loop
-// while the second is still blocked. run() must not return until the second thread has finished.
+// If one thread ends the event loop while the other is blocked, run() must wait for the blocked
+// thread.
 TEST(LoopThreads, EndsOnlyWhenTheOtherThreadIsBack) {
   LoopThreads threads(milliseconds(2));
   const std::thread::id first = std::this_thread::get_id();
@@ -99,13 +100,16 @@ TEST(LoopThreads, EndsOnlyWhenTheOtherThreadIsBack) {
     if (second_went) {
       EXPECT_TRUE(is_first);
       given_back = true;
+      // The first thread ends the event loop while the second is still blocked.
       return false;
     }
     if (!is_first) taken_over = true;
     if (!threads.may_block()) return true;
     if (is_first) {
+      // The first thread blocks, so the second takes over the event loop.
       EXPECT_FALSE(threads.block([&] { wait_for(taken_over); }));
     } else {
+      // Later the second thread blocks, so the first takes over again.
       second_went = true;
       EXPECT_FALSE(threads.block([&] {
         wait_for(given_back);

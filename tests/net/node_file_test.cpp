@@ -187,19 +187,18 @@ TEST_F(NodeFileTest, ANewNodeAcceptsEveryPeerUntilItIsAMember) {
   EXPECT_FALSE(file.accepts(NodeId(3), 0x44, /*peer_was_added=*/true));
 }
 
-// The file named NODE has a line such as "batch: 5", which says that the node has written at least
-// 5 batches to its log. Without this line, a node that has lost its log would look like a new node
-// that has not written anything yet. So if somebody removes the line, the file must be rejected.
+// The NODE file must be rejected if somebody removes its "batch" line. Without this line, a node
+// that has lost its log would look like a new node that has written nothing yet.
 TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
   std::string text = read();
+  // This line says that the node has written at least 5 batches to its log.
   const std::string began = "batch: 5\n";
   ASSERT_NE(text.find(began), std::string::npos);
   EXPECT_NE(load(text.replace(text.find(began), began.size(), "")), "");
 }
 
 // `tallyctl unsafe-recover` removes all members of a group except one survivor. The survivor must
-// never accept the removed nodes again. It cannot recognise them by their node ids, because new
-// members may reuse those. So it remembers the random ids of their data directories instead.
+// never accept the removed nodes again.
 TEST_F(NodeFileTest, ANodeThatWasLeftBehindIsRecognisedByItsDirectory) {
   const Member self{.id = NodeId(1), .directory_id = 0x1234};
   const Member added{.id = NodeId(3), .directory_id = 0x4712};
@@ -213,6 +212,8 @@ TEST_F(NodeFileTest, ANodeThatWasLeftBehindIsRecognisedByItsDirectory) {
   ASSERT_EQ(again.load(directory_), "");
   EXPECT_TRUE(again.has_left(0x4711));
   EXPECT_FALSE(again.has_left(0x4712));
+  // The new member reuses the node id 3. So the survivor must recognise the removed node by the
+  // random id of its data directory.
   EXPECT_TRUE(again.accepts(NodeId(3), 0x4712, /*peer_was_added=*/true));
   EXPECT_FALSE(again.accepts(NodeId(3), 0x4711, /*peer_was_added=*/false));
 }

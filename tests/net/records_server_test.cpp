@@ -12,9 +12,8 @@
 namespace tally {
 namespace {
 
-// Translates an HTTP request into a command or query for the state machine. For example, a GET of
-// the record `a` in the table `t` becomes "select t a". If the request is invalid, returns the HTTP
-// status code as text instead.
+// Translates an HTTP request into a command or query for the state machine, such as "select t a".
+// For an invalid request, returns the HTTP status code as text.
 std::string translate(std::string_view method, std::string_view address,
                       std::string_view body = "") {
   const std::string_view path = address.substr(0, address.find('?'));

@@ -636,12 +636,11 @@ TEST_F(RedisTest, ASessionIdIsLongAndCannotBeGuessed) {
   EXPECT_EQ(counters_in(state_).value("a"), 0);
 }
 
-// The Redis front end sends the INCR commands of all clients through one shared session. An
-// attacker can guess the session's number, but not its secret. The attacker must not be able to use
-// up the session's sequence numbers. Otherwise, later increments with these numbers would be
-// dropped as duplicates.
+// The INCR commands of all clients share one session. An attacker must not be able to use up its
+// sequence numbers, or later increments would be dropped as duplicates.
 TEST_F(RedisTest, AStrangerCannotMakeIncrementsVanish) {
   EXPECT_EQ(ask("INCR orders"), ":1\r\n");
+  // The attacker can guess the session's number, but not its secret.
   for (int sequence = 2; sequence < 64; ++sequence) {
     ask("TALLY.INCRBY orders 1 SESSION 1-00000000000000000000000000000000 SEQ " +
         std::to_string(sequence) + " FIRST 1");
@@ -650,10 +649,8 @@ TEST_F(RedisTest, AStrangerCannotMakeIncrementsVanish) {
   EXPECT_EQ(counters_in(state_).value("orders"), 50);
 }
 
-// A follower forwards a request, and the leader refuses it because the session has expired or the
-// sequence number is wrong. The network can deliver a forwarded request twice, and the other copy
-// may have been applied. So the follower must report the outcome as UNKNOWN. It must also say why
-// the request was refused, so that the client stops repeating it.
+// When the leader refuses a forwarded request because of its session or sequence number, the
+// follower must tell the client why, so that the client stops repeating it.
 TEST_F(RedisTest, AFollowerSaysWhyASequenceNumberIsWrong) {
   const std::string session = open_session();
   for (const auto& [reason, words] :
@@ -663,6 +660,8 @@ TEST_F(RedisTest, AFollowerSaysWhyASequenceNumberIsWrong) {
     const int fd = connect();
     say(fd, "TALLY.INCRBY a 1 SESSION " + session + " SEQ 1 FIRST 1\r\n");
     step();
+    // The outcome is UNKNOWN, because the network can deliver a forwarded request twice, and the
+    // other copy may have been applied.
     refuse_one(Outcome::kUnknown, reason);
     EXPECT_EQ(heard(fd).substr(0, words.size()), words);
   }

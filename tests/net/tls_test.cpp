@@ -182,13 +182,13 @@ TEST(Tls, HandshakesWaitWhenTheyHaveTakenTheirTime) {
   End client("good/client");
   End server("good/node1");
   open(client, server, 1);
+  // The server has only a limited time for handshakes in each iteration of the event loop. Use this
+  // time up, so that the server postpones the handshake.
   server.credentials.spend_handshake_time(kStranger, std::chrono::seconds(1));
   EXPECT_TRUE(server.receive());
   EXPECT_FALSE(server.stream.has_tls());
   pollfd readable{.fd = server.fd, .events = POLLIN, .revents = 0};
-  // The server may spend only a limited time on handshakes in each iteration of the event loop.
-  // This time is used up, so it has postponed the handshake. The socket must stay readable, so that
-  // the loop comes back to it later.
+  // The socket must stay readable, so that the event loop comes back to the handshake later.
   EXPECT_EQ(poll(&readable, 1, 0), 1);
   complete_handshake(client, server);
   EXPECT_FALSE(client.stream.is_shaking_hands()) << client.error << server.error;
@@ -199,12 +199,12 @@ TEST(Tls, OtherNodesDoNotWaitForTheHandshakesOfStrangers) {
   End server("good/node1");
   server.credentials.add_node_origin(kOtherNode);
   open(client, server, 1, kOtherNode);
+  // The server has one time budget for handshakes with other nodes, and one for strangers. Use up
+  // the budget for strangers.
   server.credentials.spend_handshake_time(kStranger, std::chrono::seconds(1));
   EXPECT_TRUE(server.receive());
   EXPECT_TRUE(server.stream.has_tls());
-  // The server spends only a limited time on handshakes in each iteration of its event loop. It has
-  // one time budget for the other nodes of the cluster, and one for strangers. When the nodes have
-  // used up their own budget, their handshakes must wait, too.
+  // When the nodes have used up their own budget, their handshakes must wait, too.
   server.credentials.spend_handshake_time(kOtherNode, std::chrono::seconds(1));
   EXPECT_FALSE(server.credentials.has_handshake_time(kOtherNode));
 }

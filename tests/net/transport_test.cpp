@@ -43,8 +43,7 @@ struct TlsSettings {
 };
 
 // The state that a test node keeps for one of its Raft groups, including a temporary data
-// directory. A real data directory has a random id, by which peers recognise it. For simplicity,
-// this one has the same id as its node.
+// directory.
 class TestGroup final : private TransportOwner {
  public:
   TestGroup(const std::string& name, uint64_t id, uint64_t node_count) {
@@ -57,6 +56,8 @@ class TestGroup final : private TransportOwner {
       voters.push_back(node);
     }
     config_.group = name;
+    // Peers recognise a data directory by its id, which is normally random. For simplicity, this
+    // directory has the same id as its node.
     config_.identity = {name_id("tally"), name_id(name), NodeId(id), id};
     EXPECT_EQ(file.load(directory_), "");
     EXPECT_EQ(file.create(config_.identity, "tally", name, voters), "");
@@ -150,8 +151,7 @@ class TestNode final {
 };
 
 // Connects to node 1, sends messages, and stores the answers for the test. It poses as the node
-// `claimed_node`, or as a client if this is 0. Nodes 1 to 3 are the group's original members, so
-// with a higher number it poses as a member that was added later.
+// `claimed_node`, or as a client if this is 0.
 class Visitor final : private ConnectionOwner {
  public:
   Visitor(Loop& loop, const std::string& certificate, uint64_t claimed_node)
@@ -166,6 +166,7 @@ class Visitor final : private ConnectionOwner {
     hello.set_group_id(name_id("counter"));
     hello.set_node_id(claimed_node);
     hello.set_directory_id(directory_id);
+    // Nodes 1 to 3 are the group's original members.
     hello.set_was_added(claimed_node > 3);
     messages_.emplace_back().mutable_transfer();
     EXPECT_EQ(connection_.connect(address_of(1), {credentials_.get(), NodeId(1)}), "");
@@ -291,13 +292,12 @@ TEST_F(TransportTest, NodesWithCertificatesReachEachOther) {
   TestNode two(loop_, 2, {"good/node2"});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   EXPECT_FALSE(one.peer().without_tls() || two.peer().without_tls());
-  // A node limits the time that it spends on TLS handshakes. All unknown IP addresses share one
-  // budget, and the node's peers share another. When the first budget is used up, node 1 must still
-  // accept handshakes from node 2's address, 127.0.0.1. Otherwise, an attacker could keep node 2
-  // from reconnecting.
+  // Unknown IP addresses share one time budget for TLS handshakes. Use it up.
   const Origin stranger(1);
   one.credentials().spend_handshake_time(stranger, std::chrono::seconds(1));
   EXPECT_FALSE(one.credentials().has_handshake_time(stranger));
+  // Node 2's address, 127.0.0.1, must count towards a separate budget for peers. Otherwise, an
+  // attacker could keep node 2 from reconnecting.
   EXPECT_TRUE(one.credentials().has_handshake_time(Origin(INADDR_LOOPBACK)));
 }
 
@@ -323,12 +323,13 @@ TEST_F(TransportTest, AFalseReportDoesNotSeparateHonestNodes) {
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
 }
 
-// Node 1 must let the new member, node 4, connect, although node 1's log does not name it yet. Node
-// 1 recognises a member by the id of the member's data directory, and must learn node 4's id from
-// its peers. One peer reports the right id. The other peer lies: it reports a wrong id, and also
-// invents many more members.
+// Node 1's log does not name the new member, node 4, yet. Node 1 must let it connect anyway, even
+// if one peer lies about it.
 TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
+  // Node 1 recognises a member by the id of the member's data directory, and must learn this id
+  // from its peers. The honest peer reports the right id.
   const std::vector<Member> real = {{.id = NodeId(4), .directory_id = 4, .address = address_of(4)}};
+  // The liar reports a wrong id for node 4, and also invents many more members.
   std::vector<Member> invented;
   for (uint64_t id = 4; id < 200; ++id) {
     invented.push_back({.id = NodeId(id), .directory_id = 99, .address = address_of(id)});
@@ -354,8 +355,7 @@ TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
 }
 
 // Node 2 has moved to a new address while node 1 was down. Node 1 hears the new address only from
-// node 3, and must use it. Node 3 cannot redirect node 1 to an impostor in this way, because
-// whoever answers at the address must show node 2's certificate.
+// node 3, and must use it.
 TEST_F(TransportTest, ANodeThatHasMovedIsFoundAtItsNewAddress) {
   TestNode one(loop_, 1, {"good/node1"}, kWireVersion, 1);
   const std::vector<Member> old = {{.id = NodeId(1), .address = address_of(1)},
@@ -363,6 +363,8 @@ TEST_F(TransportTest, ANodeThatHasMovedIsFoundAtItsNewAddress) {
                                    {.id = NodeId(3), .address = address_of(3)}};
   one.transport().set_members({.index = LogIndex(5), .members = old});
   Visitor honest(loop_, "good/node3", 3);
+  // Such a report cannot redirect node 1 to an impostor, because whoever answers at the address
+  // must show node 2's certificate.
   honest.report(7, {{.id = NodeId(2), .directory_id = 2, .address = address_of(2)}});
   hear(one, honest);
   TestNode two(loop_, 2, {"good/node2"}, kWireVersion, 3);
@@ -397,17 +399,17 @@ TEST_F(TransportTest, APeerCannotInventABatchNumber) {
 }
 
 // Nodes tell each other how many batches they have written to their logs, to detect lost data.
-// Here, node 1 reports 70 batches to node 2, and then restarts with an older copy of its data
-// directory. When node 1 reconnects, node 2 must send the 70 back, so that node 1 notices the loss.
 TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   TestNode one(loop_, 1, {});
   TestNode two(loop_, 2, {});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   one.transport().tell_progress(70);
   run({&one, &two}, [&] { return two.file().peer_batch(1).number == 70; });
+  // Node 1 restarts as if with an older copy of its data directory, which has no batches.
   one.restart();
   EXPECT_EQ(one.file().batch(), 0u);
   run({&one, &two}, [&] { return one.peer().connected(); });
+  // Node 2 must have sent the 70 back, so that node 1 notices the loss.
   EXPECT_EQ(one.transport().known_batch(), 70u);
 }
 

@@ -123,9 +123,8 @@ TEST(Capsule, HasDivergedWhenTheRunWasAnotherOneBeforeTheFirstFault) {
   EXPECT_EQ(replay(capsule, run_of(capsule)), ReplayOutcome::kDiverged);
 }
 
-// `capsule` is a saved failing run, with a hash for each of its events. Returns a copy in which the
-// hashes are wrong from event number `event` on. A replay will then seem to differ from the saved
-// run at exactly this event.
+// Returns a copy of the saved run `capsule` with wrong hashes from event number `event` on. A
+// replay will then seem to differ from the saved run at exactly this event.
 Capsule parted_at(Capsule capsule, uint64_t event) {
   for (uint64_t i = event - 1; i < static_cast<uint64_t>(capsule.events()); ++i) {
     std::string& line = *capsule.mutable_marks(static_cast<int>(i / 64));

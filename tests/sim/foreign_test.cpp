@@ -1,6 +1,5 @@
-// Tests that the simulator can run replicated systems other than this project's Raft library. The
-// nodes in these tests have no logic of their own: each test decides what they report and send. For
-// a test with a working counter service, see tests/library_test.py.
+// Tests that the simulator can run replicated systems other than this project's Raft library. These
+// tests use fake nodes. For a test with a working counter service, see tests/library_test.py.
 #include <gmock/gmock.h>
 
 #include <functional>
@@ -107,12 +106,12 @@ class ForeignSystem : public testing::Test {
     result_ = run(spec_);
     return result_.violation ? result_.violation->clause : to_string(result_.verdict);
   }
-  // Runs a cluster in which n3 misbehaves. All nodes report n1 as the leader of term 2, but after
-  // 500 ms, the function `mistake` changes what n3 reports. Returns the name of the violated rule,
-  // or a text such as "ok" if no rule was violated.
+  // Like verdict(), for a cluster in which n3 misbehaves as `mistake` says.
   std::string verdict_of_mistake(const Puppet::Act& mistake) {
     return verdict([=](Puppet& node) {
+      // All nodes report n1 as the leader of term 2.
       node.follow(1, 2);
+      // After 500 ms, `mistake` changes what n3 reports.
       if (node.id() == 3 && node.act_count >= 5) mistake(node);
     });
   }
@@ -201,10 +200,11 @@ TEST_F(ForeignSystem, NodesMustServeWhenTheFaultsAreOver) {
   EXPECT_EQ(verdict(is_unsure_until(10'000)), "the healed nodes do not serve");
 }
 
-// Once the faults have ended, the nodes must serve clients again within a deadline. If the leader
-// is still working through a backlog of requests, the simulator must extend the deadline, but only
-// once. (The seed 273007720 showed the need for this.)
+// After the faults, the nodes must serve clients again within a deadline. If the leader still has a
+// backlog of requests, the simulator must extend the deadline, but only once.
 TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
+  // Returns the behaviour of a node that works through a backlog until step `end`. (The seed
+  // 273007720 showed the need for this case.)
   const auto is_busy_until = [](int end) {
     return [end](Puppet& node) {
       const bool is_busy = node.act_count > 10 && node.act_count < end;
@@ -224,8 +224,7 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
 }
 
 // When nothing is committed for a long time, the simulator keeps waiting only if the nodes make
-// progress. Copying the leader's existing entries to followers counts as progress. Storing new
-// entries does not count, because a client's retries could add new entries for ever.
+// progress.
 TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   const auto leader_begins_with = [](uint64_t old_count) {
     return [old_count](Puppet& node) {
@@ -239,7 +238,9 @@ TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
       if (!is_busy) status.commit_index = status.applied_index = stored;
     };
   };
+  // Copying the leader's existing entries to followers counts as progress.
   EXPECT_EQ(verdict(leader_begins_with(250)), "ok");
+  // Storing new entries does not count, because a client's retries could add entries for ever.
   EXPECT_EQ(verdict(leader_begins_with(0)), "the healed nodes do not serve");
 }
 

@@ -1,6 +1,5 @@
 // Tests LogWitness, which uses the committed log to check the answers that simulated clients got.
-// It must accept correct answers and notice each kind of wrong one. The last tests use it on whole
-// simulated clusters with two different state machines, such as a map of strings.
+// It must accept correct answers and notice each kind of wrong one.
 #include "sim/workload/log_witness.h"
 
 #include <gtest/gtest.h>
@@ -120,6 +119,8 @@ TEST_F(LogWitnessTest, NoticesAReadOfWhatIsNotCommitted) {
   EXPECT_EQ(broken(), "an answer comes from behind the end of the log");
 }
 
+// Uses LogWitness on whole simulated clusters, with a map of strings or with labelled records as
+// the state machine.
 class OtherStateMachines : public ::testing::TestWithParam<std::string> {};
 INSTANTIATE_TEST_SUITE_P(, OtherStateMachines,
                          ::testing::Values("workload.map=true", "workload.records=true"));

@@ -479,9 +479,8 @@ TEST_F(OraclesTest, ALeaderReplacesAnEntry) {
   step(first.leads(3));
   step(first.appends_one());
   expect_silent();
-  // Fake a leader that overwrites its own log. Create a fresh node with the same id as the leader
-  // above, so that the simulator's checks take them for one node. The fresh node becomes the leader
-  // of the same term, and writes its log from the beginning.
+  // Fake a leader that overwrites its own log: a fresh node with the same id becomes the leader of
+  // the same term. The simulator takes the two for one node.
   step(Actor(1).leads(3));
   expect_fires("leader append-only", "a leader replaced an entry of its log");
 }
@@ -700,13 +699,13 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
   expect_silent();
 }
 
-// A node loses its disk, and with it the record of its vote. It gets its log back from the leader,
-// and crashes before the simulator has checked it again. So the simulator sees a repaired node that
-// restarts without its vote. This is no violation, provided the node does not vote again this term.
+// A repaired node may restart without its vote, provided that it does not vote again in that term.
 TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);
+  // The node loses its disk, and with it the record of its vote.
   start(actor.votes_for(2, 1).is_wiped());
+  // The node gets its log back from the leader, and crashes before the simulator checks it again.
   start(actor.is_repaired_and_restarts());
   expect_silent();
   EXPECT_EQ(actor.votes_for(3, 1).raft().hard_state().voted_for, kForgottenVote);
@@ -826,18 +825,18 @@ TEST_F(OraclesTest, AVoteRequestDoesNotExcuseTheVote) {
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
 
-// A follower that has just heard from its leader must normally refuse a pre-vote. But here, the
-// leader has stepped down, and the follower knows this because the former leader asks it for a
-// vote. So the follower may grant a pre-vote at once, and the simulator must not report a
-// violation.
+// A follower that has just heard from its leader must normally refuse a pre-vote. But it may grant
+// one if it knows that the leader has stepped down.
 TEST_F(OraclesTest, APreVoteIsFineAfterTheLeaderItselfHasAskedForVotes) {
   Actor follower(1);
   hears(follower.waits(150), 2, 1);
+  // The leader, node 2, asks for a vote, so it must have stepped down.
   VoteRequest request;
   request.term = Term(2);
   shows(follower, 2, request);
   follower.receive(2, request);
   ASSERT_EQ(follower.raft().term(), Term(2));
+  // Node 3 asks for a pre-vote right afterwards.
   request.term = Term(3);
   request.pre_vote = true;
   shows(follower, 3, request);
@@ -863,15 +862,16 @@ TEST_F(OraclesTest, AVoteAfterALongSilenceIsFine) {
   EXPECT_EQ(follower.raft().hard_state().voted_for, NodeId(3));
 }
 
-// A follower can learn that its leader has crashed, because the leader refuses connections. The
-// follower may then vote for another node at once. But if it hears from the leader again before it
-// votes, the leader is alive, and the vote is a violation.
+// A follower may vote for another node at once if it learns that its leader has crashed.
 TEST_F(OraclesTest, AVoteAfterAHintIsFineUntilTheLeaderIsHeardAgain) {
   Actor follower(1);
   hears(follower, 2, 1);
+  // The leader refuses connections, so the follower takes it for crashed.
   judge_.on_gone(follower.host(), NodeId(2));
   step(Actor(1).votes_for(3, 2));
   expect_silent();
+  // This follower hears from its leader again before it votes. So the leader is alive, and the vote
+  // is a violation.
   Actor other(2);
   hears(other, 1, 1);
   judge_.on_gone(other.host(), NodeId(1));
@@ -931,12 +931,12 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
   expect_silent();
 }
 
+// A leader must step down if nobody answers it.
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
   step(Actor(1).leads(3));
   expect_silent();
-  // A leader must step down if nobody answers it. To fake a leader that stays on, create a second
-  // object for node 1, and make it the leader one second later. To the simulator, node 1 seems to
-  // have been the leader all along, without getting any answer.
+  // Fake a leader that stays on: a second object for node 1 becomes the leader one second later. To
+  // the simulator, node 1 has led all along without getting an answer.
   step(Actor(1).waits(1000).leads(3).idles());
   expect_fires("leadership", "a leader leads on although no quorum answers it");
 }

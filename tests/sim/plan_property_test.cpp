@@ -158,19 +158,19 @@ rc::Gen<Fault> fault_of(const Params& params) {
   });
 }
 
-// Returns random parameters for a run. Each section, such as `clock`, is either random or left at
-// its defaults, so that rapidcheck can simplify a failing case section by section.
-//
-// The sections `network`, `disk` and `workload` are random only if `raft` is random too. Their
-// random delays suit the random election timeout in `raft`, but may not suit the default one.
+// Returns random parameters for a run.
 Params any_params() {
   Params params;
   params.set_nodes(*rc::gen::element<int64_t>(2, 3, 4, 5));
   params.set_duration_ms(kDurationMs);
   const Params drawn = draw_params(within<uint64_t>(1, 1'000'000));
+  // Each section, such as `clock`, is either random or left at its defaults, so that rapidcheck can
+  // simplify a failing case section by section.
   const auto takes = [] { return *rc::gen::arbitrary<bool>(); };
   if (takes()) {
     *params.mutable_raft() = drawn.raft();
+    // The delays in these three sections suit the random election timeout in `raft`, but may not
+    // suit the default one. So they are random only if `raft` is.
     if (takes()) *params.mutable_network() = drawn.network();
     if (takes()) *params.mutable_disk() = drawn.disk();
     if (takes()) *params.mutable_workload() = drawn.workload();

@@ -138,13 +138,13 @@ TEST(Scenarios, EachEarnsItsPlace) {
   }
 }
 
-// This scenario must make the nodes refuse two increments: one would take the counter outside the
-// bounds that the client has set, and the other would overflow 64 bits. The test looks at the
-// clients' history, because only the answers say why an increment was refused.
+// The nodes must refuse two increments in this scenario: one would break the client's bounds, and
+// the other would overflow 64 bits.
 TEST(Scenarios, IncrementsAreRefusedByBoundsAndBy64Bits) {
   const Scenario scenario = load("refused-by-bounds-and-64-bits");
   const RunResult result = run_as_told(scenario, static_cast<uint64_t>(scenario.seed()));
   for (const auto reason : {Operation::RejectReason::kBounds, Operation::RejectReason::kOverflow}) {
+    // Search the clients' history, because only the answers say why an increment was refused.
     EXPECT_TRUE(std::any_of(result.history.begin(), result.history.end(),
                             [&](const Operation& each) {
                               return each.status == Operation::Status::kRejected &&
@@ -517,22 +517,22 @@ std::string source_of(const std::filesystem::path& path) {
 }
 
 // A scenario can say which rule it expects to be violated, so the parser must know the names of all
-// rules. This test finds the names by searching the source code for calls of violate(), and checks
-// that the parser accepts each one.
+// rules.
 TEST(ScenarioText, KnowsEveryClauseOfEveryOracle) {
   const std::regex literal("\"([^\"]*)\"");
   int clauses = 0;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(TALLY_SOURCE_DIR "/sim")) {
     if (!entry.is_regular_file()) continue;
     const std::string source = source_of(entry.path());
+    // Find the names by searching the source code for calls of violate(check, rule, message).
     const std::regex call("violate\\(\\s*\"([^\"]*)\",");
     for (std::sregex_iterator one(source.begin(), source.end(), call), end; one != end; ++one) {
-      // The regex has found the source text of a call violate(check, rule, message). Extract
-      // `rule`, which may be several string literals, as in `x ? "a" : "b"`. So collect all
-      // literals after `check`, and stop at the message's fmt::format() or at the semicolon.
+      // The `rule` argument begins after the match. It ends at the message's fmt::format() or at
+      // the semicolon.
       const auto rest = one->suffix().first;
       std::string arguments(rest, std::min(source.end(), rest + 300));
       arguments = arguments.substr(0, std::min(arguments.find("fmt::"), arguments.find(';')));
+      // `rule` may contain several string literals, as in `x ? "a" : "b"`.
       for (std::sregex_iterator word(arguments.begin(), arguments.end(), literal); word != end;
            ++word) {
         ++clauses;
@@ -718,9 +718,8 @@ TEST(Recorded, OperationsAsAListGiveTheSameRunUntilTheLastHasBegun) {
     listed.record = true;
     const RunResult as_listed = run(listed);
     EXPECT_EQ(as_listed.record.SerializeAsString(), as_drawn.record.SerializeAsString()) << seed;
-    // Check that both runs are identical in their first half, by comparing their hashes. They may
-    // differ near the end: the original run schedules a few last operations that never get to
-    // start, and the replay contains only the operations that did start.
+    // Compare only the first half of the runs' hashes. The ends may differ, because the original
+    // run schedules a few operations that never start, and the replay lacks them.
     ASSERT_GT(as_drawn.checkpoints.size(), 2u);
     const size_t half = as_drawn.checkpoints.size() / 2;
     EXPECT_TRUE(std::equal(as_drawn.checkpoints.begin(),

@@ -1,6 +1,5 @@
-// Tests the implementations of the interfaces in core/env.h. The same tests run on the simulated
-// disk and on the real disk, so both must behave in the same way. Other tests cover the real clock,
-// the real network and the event loop.
+// Tests the implementations of the interfaces in core/env.h: the disks, the real clock, the real
+// network and the event loop. The simulated and the real disk must pass the same tests.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -105,19 +104,19 @@ class PosixWorld final : public World {
   std::unique_ptr<PosixDisk> disk_;
 };
 
-// Runs the tests on the real disk, configured as in the server: the disk holds back short syncs
-// instead of passing them to a worker thread. The event loop's thread then does them itself, which
-// is faster. If such a sync takes too long, a second thread takes over the event loop.
+// Runs the tests on the real disk, configured as in the server.
 class HeldWorld final : public World {
  public:
   HeldWorld() {
     std::string error;
     disk_ = PosixDisk::open(loop_, directory_.path() + "/data", error);
     CHECK(disk_ != nullptr, "{}", error);
+    // Leave short syncs to the event loop's thread, which is faster than using a worker thread.
     disk_->hold_syncs();
   }
   Disk& disk() override { return *disk_; }
   void run() override {
+    // If a sync blocks the event loop for too long, a second thread takes over the loop.
     LoopThreads threads(std::chrono::seconds(10));
     threads.run([&] {
       if (disk_->has_held_sync()) {
@@ -344,8 +343,7 @@ TYPED_TEST(DiskConformance, TheLogLives) {
 // ---- tests that use only the real disk, event loop and clock, and not the simulated ones
 
 // After a large write, PosixDisk asks the kernel to start sending the data to the device. If the
-// kernel reports an error, the write must fail. PosixDisk cannot leave this to the next sync, which
-// may succeed even though the data is lost.
+// kernel reports an error, the write must fail.
 TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   struct Client final : DiskClient {
     void on_disk_done(DiskToken, DiskStatus status) override { last = status; }
@@ -373,6 +371,7 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   ASSERT_EQ(finish(), DiskStatus::kOk);
   EXPECT_EQ(write(200'000), DiskStatus::kOk);
   writeback_error = EIO;
+  // The error cannot be left to the next sync, which may succeed even though the data is lost.
   EXPECT_EQ(write(200'000), DiskStatus::kIoError);
   EXPECT_EQ(write(100), DiskStatus::kOk) << "is left to the sync";
   writeback_error = ENOSPC;
@@ -384,9 +383,8 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   writeback_error = 0;
 }
 
-// PosixDisk normally passes each sync to a worker thread. After hold_syncs(), it may hold a sync
-// back, so that the event loop's thread can do it instead, which is faster. Tests that PosixDisk
-// does so only if there is little data to sync and no other disk call is in progress.
+// PosixDisk may hold a sync back for the event loop's thread only if there is little data to sync
+// and no other disk call is in progress.
 TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
   const TemporaryDirectory directory;
   Loop loop;
@@ -411,6 +409,7 @@ TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
   EXPECT_FALSE(disk->has_held_sync()) << "nobody asked for it";
   finish();
 
+  // Without this call, every sync goes to a worker thread, which is slower.
   disk->hold_syncs();
   write("a", 100);
   disk->sync("a", 1);

@@ -1,6 +1,6 @@
-// Tests shrinking, which turns a failing run into a short scenario that fails in the same way.
-// Shrinking must remove everything that the failure does not need, and replace times by round
-// numbers. It must also report correctly whether the result is minimal.
+// Tests shrinking, which turns a failing run into a short scenario that fails in the same way. It
+// must remove everything unnecessary, round the times, and report correctly whether the result is
+// minimal.
 #include "sim/replay/shrink.h"
 
 #include <fmt/format.h>
@@ -66,12 +66,12 @@ TEST(ReduceList, OfNothingTriesNothing) {
 }
 
 RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
-  // reduce_list() removes items as long as this function returns true. A list of odd length must
-  // contain all of `wanted`, but for a list of even length, any half of `wanted` is enough. The
-  // rule is irregular on purpose: an item that is needed now may become removable later.
+  // reduce_list() removes items as long as this function returns true.
   const auto serves = [&](const std::vector<int>& items) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
+    // A list must contain all of `wanted`, but half is enough if its length is even. This is
+    // irregular on purpose: an item that is needed now may become removable later.
     return found == wanted.size() || (found * 2 >= wanted.size() && items.size() % 2 == 0);
   };
   std::vector<int> items = numbers(256);
@@ -348,11 +348,10 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_FALSE(durations_ms.empty());
   EXPECT_EQ(durations_ms.front(), spec.params.duration_ms());
   durations_ms.erase(durations_ms.begin());
-  // shrink() tries the shortest runs first, which last 15 election timeouts. A run of this length
-  // already reproduces the failure, so shrink() must not waste time on longer runs.
-  //
-  // shrink() may also reset the election timeout to its default, which changes a run's length.
+  // shrink() may reset the election timeout to its default, which changes a run's length.
   const int64_t calm_ms = 15 * calm_params().raft().election_timeout_ms();
+  // shrink() first tries runs of 15 election timeouts. One of these already fails, so shrink() must
+  // not waste time on longer runs.
   for (const int64_t duration_ms : durations_ms) {
     EXPECT_LE(duration_ms, std::max(short_ms, calm_ms));
   }
@@ -365,11 +364,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   };
   for (int i = 0; i < 20; ++i) add("put hosts h1 size=7");
   add("put hosts h2 size=7");
+  // The 21st request wrote the record h2, so its version is 21.
   add("delete hosts h2@21");
-  // The last request deletes version 21 of the record h2. The version is 21 because the 21st
-  // request wrote h2. So when shrink() removes the first 20 requests, it must also change "@21" to
-  // "@1".
-  //
   // This fake simulator reports a failure only if the version in the delete request is at most the
   // position of the request that writes h2.
   ShrinkHooks hooks;
@@ -384,6 +380,7 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   };
   const ShrinkResult result = shrink(spec_of(text), "", hooks);
   ASSERT_EQ(result.spec.operations.size(), 2u);
+  // shrink() has removed the first 20 requests, so it must also have changed "@21" to "@1".
   EXPECT_EQ(result.spec.operations[1].request(), "delete hosts h2@1");
 }
 
@@ -429,10 +426,10 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
   EXPECT_EQ(shrink(spec_of(text), "", hooks).spec.operations.size(), 8u);
 }
 
+// shrink() replaces a run's random operations with a fixed list. This can hide the bug by chance,
+// so shrink() must then try other seeds.
 TEST(Shrink, TriesAgainToListRandomOperations) {
-  // shrink() replaces a run's random operations with a fixed list. This can hide the bug by chance,
-  // so shrink() must then try other seeds. In this test, a run with a fixed list shows the bug only
-  // if its seed is 3.
+  // A run with a fixed list shows the bug only if its seed is 3.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     return spec.operations.empty() || spec.seed == 3 ? pretend(spec) : report("ok", "");
@@ -442,10 +439,10 @@ TEST(Shrink, TriesAgainToListRandomOperations) {
   EXPECT_EQ(result.spec.operations[0].add(), 42);
 }
 
+// When shrink() removes earlier increments, it must also lower the log index that a crash waits
+// for.
 TEST(Shrink, LowersTheEntryThatAFaultWaitsFor) {
-  // The run below has 40 increments, and a crash that waits until log entry 40 is committed. The
-  // fake simulator reports a failure only if the crash waits for the last increment. So when
-  // shrink() removes earlier increments, it must also lower the index that the crash waits for.
+  // This fake simulator reports a failure only if the crash waits for the last increment.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const bool fails = spec.plan.size() == 1 && !spec.operations.empty() &&
@@ -453,6 +450,7 @@ TEST(Shrink, LowersTheEntryThatAFaultWaitsFor) {
                        spec.plan[0].trigger().when().committed() == std::ssize(spec.operations);
     return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
   };
+  // The run has 40 increments, and a crash that waits until log entry 40 is committed.
   std::string text =
       "seed: 1 fault { kind: CRASH trigger { when { committed: 40 } } target { node: 1 } } ";
   for (int i = 1; i <= 40; ++i) {

@@ -166,9 +166,8 @@ TEST_F(SimDiskTest, CrashDrawsAPrefixOfTheWritesForEachSectorAlone) {
       sectors += out[i * 512];
     }
     seen.insert(sectors);
-    // For each of the two writes, count the sectors that it reached before the crash. The first
-    // write stores '1', and the second overwrites it with '2'. A sector receives its writes in
-    // order, so a '2' means that both writes have reached the sector.
+    // Count the sectors that each write reached before the crash. A sector receives its writes in
+    // order, so a '2' means that both writes reached it.
     const auto first =
         std::count_if(sectors.begin(), sectors.end(), [](char letter) { return letter != '-'; });
     const auto second = std::count(sectors.begin(), sectors.end(), '2');
@@ -262,9 +261,7 @@ TEST_F(SimDiskTest, NothingHappensAfterACrash) {
   EXPECT_TRUE(next.done.empty());
 }
 
-// To simulate a crash, the disk can be frozen just before or just after a write or a sync. If it
-// freezes before the call, the call does nothing. If it freezes afterwards, the call has taken
-// effect, but the caller is never told.
+// To simulate a crash, the disk can be frozen just before or just after a write or a sync.
 TEST_F(SimDiskTest, FreezesExactlyAtThePoint) {
   const auto freeze_at = [](uint64_t point) {
     DiskWorld each(3);
@@ -282,6 +279,8 @@ TEST_F(SimDiskTest, FreezesExactlyAtThePoint) {
     const bool durable = each.disk.media("a") == data;
     return std::pair(each_heard.done.size(), durable);
   };
+  // A freeze before a call prevents the call. With a freeze after it, the call takes effect, but
+  // the caller is never told.
   EXPECT_EQ(freeze_at(1), std::pair(size_t{0}, false));  // before the write
   EXPECT_EQ(freeze_at(2), std::pair(size_t{0}, false));  // written, but not reported
   EXPECT_EQ(freeze_at(3), std::pair(size_t{1}, false));  // before the sync

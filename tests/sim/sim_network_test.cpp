@@ -1,6 +1,6 @@
-// Tests the simulated network: which messages it loses, delays, duplicates or changes. The random
-// choices for a message must depend only on its link and on how many messages that link has carried
-// before, and not on the traffic on other links.
+// Tests which messages the simulated network loses, delays, duplicates or changes. These random
+// choices must depend only on a message's link and its position on that link, never on other links'
+// traffic.
 #include "sim/world/sim_network.h"
 
 #include <gtest/gtest.h>
@@ -416,18 +416,19 @@ TEST(SimNetworkTest, LinksDrawForThemselves) {
   EXPECT_NE(net.arrivals(1, 2), net.arrivals(2, 1));
 }
 
+// Each link numbers its messages, and a message's random delay depends on its number. Lost messages
+// must get a number too, no matter how they were lost.
 TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
-  // Each link numbers its messages, and a message's number is the seed for its random delay. Lost
-  // messages must get a number too, no matter how they were lost. Here, one network loses ten
-  // messages because a link is cut, and a second network loses ten because a connection is reset.
-  // All later messages must arrive at the same times in both.
   Net whole(noisy);
   Net cut(noisy);
+  // One network loses ten messages because a link is cut.
   cut.network.cut(0, 1, +1);
   cut.send_many(1, 2, 10);
   cut.network.cut(0, 1, -1);
+  // The other network loses ten because a connection is reset.
   whole.send_many(1, 2, 10);
   whole.network.reset(0, 1);
+  // All later messages must arrive at the same times in both networks.
   for (uint64_t term = 11; term <= 100; ++term) {
     whole.send(1, 2, term);
     cut.send(1, 2, term);

@@ -1,6 +1,6 @@
-// Tests the class Story, which traces a simulated event back to its causes, and the explanations of
-// failed runs that are built from it. An explanation must show every event that led to the failure,
-// and must leave out unrelated events on other nodes.
+// Tests Story, which traces a simulated event back to its causes to explain a failed run. An
+// explanation must show every event that led to the failure, and no unrelated events on other
+// nodes.
 #include "sim/world/story.h"
 
 #include <fmt/format.h>

@@ -155,10 +155,8 @@ TEST(Determinism, OtherLuckChangesOnlyWhatComesLater) {
   EXPECT_GE(std::stod(before.substr(line)), static_cast<double>(half.count()) / 1e6);
 }
 
-// The option RunSpec::redraw switches to a new random seed in the middle of a run. Nodes that
-// started before the switch must then take their election timeouts from the new seed, too. The test
-// crashes the leader after the switch, and expects that different seeds lead to different election
-// times.
+// RunSpec::redraw switches to a new seed in the middle of a run. Nodes that are already running
+// must then take their election timeouts from the new seed, too.
 TEST(Determinism, OtherLuckChangesElectionTimeouts) {
   RunSpec spec = small(
       "params { workload { clients: 0 } } "
@@ -169,6 +167,8 @@ TEST(Determinism, OtherLuckChangesElectionTimeouts) {
   for (uint64_t seed = 1; seed <= 10; ++seed) {
     spec.redraw = {VirtualTime(ms(500)), spec.seed + seed};
     const std::string trace = traced(spec);
+    // The leader crashes after the switch, so the time of the next election must vary with the
+    // seed.
     const size_t elected = trace.find("elected leader", trace.find("fault 1: crash"));
     ASSERT_NE(elected, std::string::npos);
     const double at_ms = std::stod(trace.substr(trace.rfind('\n', elected) + 1));
@@ -215,12 +215,13 @@ TEST(Determinism, NoiseThatNeverHappensAndUnusedParametersChangeNothing) {
 }
 
 TEST(Determinism, AFaultThatFindsNothingToDoChangesNoMessage) {
-  // A RING fault lets each node talk only to its two neighbours. With three nodes, this cuts no
-  // link, so the fault must change nothing. Compare what the clients and nodes have counted. The
-  // runs' digests (hashes of all events) would differ, because the fault is an event too.
   const RunResult plain = run(small(""));
+  // A RING fault lets each node talk only to its two neighbours. With three nodes, this cuts no
+  // link.
   const RunResult idle = run(small("fault { kind: RING trigger { at_ms: 700 } duration_ms: 9 }"));
   EXPECT_EQ(idle.faults_idle, 1u);
+  // Compare counts rather than the runs' digests. A digest hashes all events, and the fault is an
+  // event too.
   EXPECT_EQ(plain.ops.ok, idle.ops.ok);
   EXPECT_EQ(plain.notes, idle.notes);
 }
@@ -249,10 +250,10 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
   EXPECT_GT(compared, effort(10));
 }
 
+// Making a run longer must add faults at its end, without changing the earlier ones.
 TEST(Plan, AFaultIsDrawnByItsOwnNumber) {
-  // Making a run longer must add faults at its end, without changing the earlier ones. Some faults
-  // wait for an event, and give up at a time that depends on the length of the run. They would
-  // differ between the two runs, so aimed_percent=0 switches them off.
+  // Some faults wait for an event, and give up at a time that depends on the run's length. They
+  // would differ between the two runs, so aimed_percent=0 switches them off.
   const std::vector<std::string> open_end = {"faults.interval_ms=300", "faults.calm_end_ms=0",
                                              "faults.length_ms_max=10", "faults.aimed_percent=0"};
   std::vector<std::string> longer = open_end;
@@ -388,16 +389,13 @@ TEST(Hang, IsAViolation) {
   EXPECT_EQ(result.event_count, 1000u);
 }
 
-// The simulator normally reports a violation if the leader changes for no reason after all faults
-// have ended. But it must allow a leadership transfer that began earlier to finish. This seed
-// produces such a transfer. It looks needless, because its target has just lost its higher
-// priority.
+// After all faults have ended, a needless change of leader is a violation, unless it completes an
+// earlier leadership transfer. With this seed, such a transfer looks needless, because its target
+// has just lost its higher priority.
 TEST(Liveness, ATransferThatIsUnderWayMayFinish) { expect_ok(run(swarm(273041529))); }
 
-// After damage to its disk, n3 has forgotten its vote. To recover, it needs an answer from every
-// other voter. But the voter n2 is gone for good and was never replaced, so n3 waits forever. This
-// is not a bug in Tally, and the simulator must not report a violation. (It once did, with the seed
-// 273075427.)
+// After disk damage, n3 has forgotten its vote, and needs an answer from every other voter to
+// recover. But the voter n2 is gone for good, so n3 waits forever.
 TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
   const RunResult result = run(small(R"(
       params { nodes: 7 duration_ms: 1100 workload { clients: 0 } steady_ms: 1 }
@@ -409,17 +407,18 @@ TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
               period_ms: 1000 }
       fault { trigger { at_ms: 1000 } duration_ms: 10 kind: OLD_COPY target { role: LEADER } })",
                                      /*seed=*/4));
+  // The wait is not a bug in Tally. The simulator once reported it as one, with the seed 273075427.
   EXPECT_FALSE(result.violation) << why(result);
   EXPECT_FALSE(result.liveness_excused);
 }
 
 TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
-  // Make the network so slow that every candidate gives up before the votes arrive. At the end of a
-  // run, the simulator removes all faults and waits for a leader. But the slowness is a permanent
-  // setting and not a fault, so no leader is elected. The simulator must report a violation.
+  // Make the network so slow that every candidate gives up before the votes arrive.
   const RunResult result =
       run(small("params { network { latency_us_min: 900000 "
                 "latency_us_max: 1000000 } }"));
+  // At the end of a run, the simulator removes all faults and waits for a leader. The slow network
+  // is a setting and not a fault, so no leader is elected.
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
   EXPECT_EQ(result.violation->oracle, "liveness");
   EXPECT_EQ(result.violation->clause, "the healed nodes elect nobody");
@@ -567,10 +566,10 @@ TEST(Faults, AFailedSyncStopsTheNodeAtOnceAndOnce) {
   }
 }
 
-// A failed sync makes a node stop, and the simulator normally restarts it when the fault ends.
-// Here, a sync begins during a fault of 29 ms, but returns its error only after 30 ms. So the node
-// stops after the fault has ended. The simulator must still restart it.
+// A failed sync makes a node stop, and the simulator normally restarts it when the fault ends. A
+// node that stops after the fault has ended must be restarted too.
 TEST(Faults, ANodeThatStopsAfterItsFaultHasEndedStartsAgain) {
+  // A sync begins during a fault of 29 ms, but returns its error only after 30 ms.
   const std::string trace =
       traced(small("params { disk { sync_us_min: 30000 sync_us_max: 30000 } }" +
                    fault("kind: SYNC_FAILS target { node: 2 } duration_ms: 29", "at_ms: 800")));
@@ -595,17 +594,15 @@ TEST(Faults, AFullDiskTakesNoEntriesAndGoesOnWhenThereIsRoom) {
 }
 
 // The disks of both followers are full, but the leader's is not. Writes must be refused as "not
-// applied", and reads must work. When the disks have space again, the cluster must continue without
-// help.
-//
-// A follower with a full disk may still have space inside its log files, or free some by deleting
-// old files. So each run fills the disks four times (`times: 4`).
+// applied", and reads must work.
 TEST(Faults, AQuorumOfFullDisksUnderALeaderWithRoomRefusesWritesAndServesReads) {
   for (int at_ms = 400; at_ms <= 600; at_ms += 50) {
     const RunResult result = run(small(
         "params { duration_ms: 5000 disk { segment_bytes: 2048 } workload { clients: 6 "
         "get_percent: 50 redirect_percent: 100 attempt_timeout_ms: 100 operation_timeout_ms: 200 } "
         "} " +
+        // Fill the disks four times, because a follower with a full disk may still have space
+        // inside its log files, or free some by deleting old files.
         fault("kind: DISK_FULL target { role: FOLLOWER } target { role: RANDOM_FOLLOWER pick: 1 } "
               "duration_ms: 3000 times: 4 every_ms: 100",
               "at_ms: " + std::to_string(at_ms))));
@@ -629,6 +626,7 @@ TEST(Faults, AQuorumOfFullDisksUnderALeaderWithRoomRefusesWritesAndServesReads) 
     }
     EXPECT_GT(reads, 15u);
     EXPECT_GT(refused, 15u);
+    // When the disks have space again, the cluster must continue without help.
     EXPECT_GT(written_after, 20u);
   }
 }
@@ -674,20 +672,18 @@ TEST(Damage, AWipedNodeIsRepaired) {
   EXPECT_EQ(seen(result, NoteKind::repair_complete), 1u);
 }
 
+// n3 votes twice in term 2. This is safe, because no other node has heard of the first vote.
 TEST(Damage, ACandidateThatLosesItsDiskBeforeAnybodyHearsOfItMayVoteAgain) {
-  // n3 votes twice in term 2:
-  // 1. It becomes a candidate and votes for itself. Its messages are lost, so the others stay in
-  //    term 1.
-  // 2. It loses its disk and forgets this vote. The leader of term 1 restores its log.
-  // 3. n2 becomes a candidate in term 2, and n3 votes for it.
-  //
-  // This is safe, because no other node has heard of the first vote.
   const std::string sent = "when { note { name: 'transfer_sent' } }";
   RunResult result;
   const std::string trace =
+      // n3 becomes a candidate and votes for itself.
       traced(small("params { duration_ms: 3000 } " + fault("kind: TRANSFER target { node: 3 }") +
+                   // Its messages are lost, so the others stay in term 1.
                    fault("kind: ONE_WAY target { node: 3 } duration_ms: 60", sent) +
+                   // n3 loses its disk and forgets its vote. The leader of term 1 restores its log.
                    fault("kind: WIPE target { node: 3 } duration_ms: 100", sent + " after_ms: 20") +
+                   // n2 becomes a candidate in term 2, and n3 votes for it.
                    fault("kind: TRANSFER target { node: 2 }",
                          "when { note { name: 'follower_whole' } } after_ms: 500")),
              &result);
@@ -831,14 +827,14 @@ bool hears_during_fault(const std::string& trace, int to, int from) {
 }
 
 // Runs a cluster with a network fault that lasts one second, and returns the trace. `fields` gives
-// the fault's kind and targets. The clients keep the nodes busy, so every working link shows
-// messages in the trace. The clock of n1 jumps forward early in the run, so that n1 reaches its
-// election timeout first and becomes the leader.
+// the fault's kind and targets.
 std::string cut_trace(const std::string& fields, int nodes) {
+  // The clients keep the nodes busy, so every working link shows messages in the trace.
   return traced(small("params { nodes: " + std::to_string(nodes) +
                       " duration_ms: 2500 workload { clients: 5 think_us_max: 10000 } } "
                       "fault { kind: " +
                       fields + " trigger { at_ms: 900 } duration_ms: 1000 } " +
+                      // This makes n1 reach its election timeout first and become the leader.
                       fault("kind: CLOCK_JUMP target { node: 1 } by_ms: 1000", "at_ms: 20")));
 }
 
@@ -888,10 +884,10 @@ TEST(Cuts, AFlappingLinkComesAndGoes) {
   expect_ok(run(spec));
   const RunResult steady =
       run(small(fault("kind: PARTITION target { node: 3 } duration_ms: 950", "at_ms: 500")));
-  // Each run has one election timeout at its start, which elects the first leader. In the run
-  // `steady`, n3 is cut off without a break, so it causes more timeouts. In the run `spec`, the
-  // links of n3 are down for only 100 ms at a time, so n3 never times out.
+  // Each run needs one election timeout to elect its first leader. A node that is cut off without a
+  // break causes more.
   EXPECT_GT(seen(steady, NoteKind::election_timeout), 1u);
+  // The flapping links are down for only 100 ms at a time, so n3 never times out.
   EXPECT_EQ(seen(run(spec), NoteKind::election_timeout), 1u);
   EXPECT_GT(seen(run(spec), NoteKind::probing), 0u);
 }
@@ -927,8 +923,7 @@ TEST(LocalReads, EveryNodeAnswersFromItsOwnState) {
 }
 
 // Before a follower answers a read, it checks with the leader that it is up to date. This must take
-// a single round trip, without waiting for the next heartbeat. So the latency of reads must not
-// depend on the time between two heartbeats.
+// a single round trip, without waiting for the next heartbeat.
 TEST(LocalReads, TheirLatencyDoesNotDependOnTheHeartbeat) {
   // The longest round trip, in nanoseconds. A message takes at most 1 ms in each direction.
   constexpr int64_t kRoundTripMax = 2'000'000;
@@ -955,10 +950,10 @@ TEST(LocalReads, TheirLatencyDoesNotDependOnTheHeartbeat) {
   }
 }
 
-// A leader may hand its leadership over only to a node that has all of its entries. Here, n4 misses
-// an entry, receives a snapshot that covers it, and is asked to take over right afterwards. The
-// entry is not in n4's log, but the snapshot is enough, so this is not a violation.
+// A leader may hand its leadership over only to a node that has all of its entries. An entry also
+// counts if the node has it only in a snapshot.
 TEST(Transfer, MayFollowRightAfterASnapshot) {
+  // n4 misses an entry, receives a snapshot that covers it, and is then asked to take over.
   const RunResult result = run(small(R"(
       params { nodes: 4 steady_ms: 1 raft { snapshot_bytes: 30 kept_log_bytes: 0 }
                workload { clients: 1 } }

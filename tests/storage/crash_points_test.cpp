@@ -1,10 +1,5 @@
-// Tests a power loss at every single disk call of a node. In a fixed scenario, node 1 does
-// everything that writes to a disk: it fills small log segments, takes snapshots, repairs its
-// damaged log, and installs a snapshot from the leader.
-//
-// The test repeats this scenario for each disk call. Each time, the node loses power right before
-// or right after this call, and restarts. All checks of the simulator must pass, and the clients'
-// history must be linearizable.
+// Tests a power loss right before and right after each disk call of a node. The node restarts, and
+// all checks of the simulator must pass, including linearizability.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -21,6 +16,8 @@ namespace {
 
 // Runs the scenario once. `crash` is an additional fault in the text format of scenarios, or empty.
 RunResult life(const std::string& crash) {
+  // Node 1 does everything that writes to a disk: it fills small log segments, takes snapshots,
+  // repairs its damaged log, and installs a snapshot from the leader.
   Scenario scenario;
   EXPECT_EQ(parse_scenario(R"(
 params {

@@ -1,7 +1,5 @@
-// DiskWorld is the smallest environment in which a SimDisk, the simulated disk, can run. It
-// provides simulated time and deterministic random numbers. It can also freeze the disk at a chosen
-// disk call, as if the node had stopped there. The tests of storage/ and of sim/world/sim_disk.h
-// use it.
+// DiskWorld is the smallest environment in which tests can run a SimDisk, the simulated disk. It
+// provides simulated time, deterministic random numbers, and a crash at a chosen disk call.
 #pragma once
 
 #include <algorithm>

@@ -342,8 +342,7 @@ class CrashRun {
   }
 
   // Makes `count` random writes, but stops early at a simulated crash. `freeze_at` chooses the time
-  // of the crash: 1 means just before the disk's first write or sync, 2 just after it, 3 just
-  // before the second, and so on. 0 means no crash.
+  // of the crash (see DiskWorld::freeze_at). 0 means no crash.
   void write_some(uint64_t count, uint64_t freeze_at) {
     node.world.points.clear();
     node.world.freeze_at = freeze_at;
@@ -382,15 +381,17 @@ class CrashRun {
 
  private:
   // Returns true if `found` is a correct result of recovery. It must contain all acknowledged
-  // writes. The write that the crash interrupted must be either complete or missing, with one
-  // exception: a write that is too large to be synced at once may lack its last entries.
+  // writes.
   bool allowed(const State& found) const {
+    // The write that the crash interrupted may be missing altogether.
     if (found == acknowledged) return true;
     if (!in_flight) return false;
     uint64_t bytes = kBatchRecordBytes + kHardStateRecordBytes;
     for (const Entry& each : in_flight->entries) bytes += record_bytes(each.data.size());
     const uint64_t segment_bytes =
         config_.segment_bytes - kSegmentRecordBytes - segment_reserve_bytes(config_.segment_bytes);
+    // Otherwise, the write must be complete. Only a write that is too large to be synced at once
+    // may lack its last entries.
     const bool atomic = bytes <= std::min(config_.batch_bytes_max, segment_bytes);
     for (size_t i = atomic ? in_flight->entries.size() : 0; i <= in_flight->entries.size(); ++i) {
       State state = acknowledged;
@@ -444,10 +445,8 @@ TEST(WalCrash, EveryDiskPoint) {
   EXPECT_GT(kept, runs / 20);
 }
 
-// The log prepares its next segment file in advance, by appending zeros to it. Appending them all
-// at once would delay the next sync, but the file must be ready in time. So the log appends about
-// two zero bytes for each byte of data that it writes. The next file is then ready when the current
-// one is half full. This must also hold after a power loss.
+// The log fills its next segment file with zeros in advance. It does so gradually, because writing
+// them all at once would delay the next sync.
 TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   constexpr uint64_t kSegmentBytes = 64 << 10;
   constexpr uint64_t kChunkBytes = kSegmentBytes / 4;
@@ -462,9 +461,12 @@ TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   ASSERT_TRUE(write());
   EXPECT_EQ(prepared(), kChunkBytes);
   while (node.wal->end().offset < kSegmentBytes / 4) ASSERT_TRUE(write());
+  // The log writes about two zero bytes for each byte of data. So the next file is ready in time,
+  // when the current one is half full.
   EXPECT_GE(*prepared(), 2 * node.wal->end().offset);
   EXPECT_LT(*prepared(), 2 * node.wal->end().offset + kChunkBytes);
 
+  // After a power loss, the log must again prepare the file gradually and in time.
   ASSERT_EQ(node.restart().entries.size(), index);
   ASSERT_TRUE(write());
   EXPECT_EQ(prepared(), kChunkBytes) << "not at once, either, when it begins anew";
@@ -575,9 +577,8 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
   EXPECT_TRUE(message_with(2, 0).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at index {}: ", in_first + 1)))
       << message_with(2, 0);
-  // Sometimes the exact index is unknown. Here, the header of segment 2 is damaged and segment 1 is
-  // gone, so nothing says where segment 2 begins. But segment 2 must end just before segment 3
-  // begins, so the message can still give an upper bound.
+  // If segment 1 is gone and the header of segment 2 is damaged, nothing says where segment 2
+  // begins. But the start of segment 3 still gives an upper bound.
   EXPECT_TRUE(message_with(2, 1).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", in_two)))
       << message_with(2, 1);
@@ -642,9 +643,8 @@ TEST_F(WalDamage, ALogThatEndsBeforeAKnownBatchIsDamaged) {
   EXPECT_TRUE(has_lost_votes(node.restart()));
 }
 
-// A node has lost its log, and with it the record of whom it voted for. So it must not vote until a
-// leader has sent it the log again. Meanwhile, the partly restored log is damaged as well. Recovery
-// must still report that the node does not know its vote.
+// A node that has lost its log has also forgotten its vote, so it must not vote until a leader has
+// restored the log.
 TEST(WalRepair, AForgottenVoteStaysForgottenIfTheNewLogIsDamaged) {
   Node node(1);
   node.config.known_batch = 1;
@@ -652,6 +652,7 @@ TEST(WalRepair, AForgottenVoteStaysForgottenIfTheNewLogIsDamaged) {
   ASSERT_EQ(forgotten.voted_for, kForgottenVote);
   for (uint64_t i = 1; i <= 5; ++i) ASSERT_TRUE(node.write({entry(i, 1, "fetched")}));
   EXPECT_TRUE(has_lost_votes(node.restart()));
+  // Damage the partly restored log as well. Recovery must still report that the vote is unknown.
   node.world.flip(segment_name(1), 400, 1);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.message.find("damaged earlier"), std::string::npos) << recovered.message;
@@ -669,11 +670,11 @@ TEST(WalRepair, ALogThatIsGoneIsDamaged) {
   EXPECT_TRUE(has_lost_votes(node.restart()));
 }
 
-// If the last write in the log is unreadable, a crash may simply have interrupted it. But each
-// write begins with a header that says how much of the log was already synced. So even an empty
-// later write proves that the unreadable write was once complete. Recovery must then report damage.
+// If the last write in the log is unreadable, a crash may simply have interrupted it. But any later
+// write proves that it was once complete, so recovery must then report damage.
 TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
   const std::vector<uint64_t> batch_ends = ends_in(3);
+  // Even an empty write has a header that says how much of the log was already synced.
   ASSERT_TRUE(node.write(StorageWrite{}));
   EXPECT_EQ(node.start().entries.size(), kEntryCount);
   node.world.flip(segment_name(3), batch_ends.back() - 8, 4);
@@ -684,9 +685,8 @@ TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
 
 // ---- Repair
 
-// If the log is damaged near its beginning, the node starts a new, empty log. Every write repeats
-// the term and vote, so the node still finds them at the end of the old log. Recovery must report
-// the damage at every restart, until the node declares that it has got all lost entries back.
+// If the log is damaged near its beginning, the node starts a new, empty log. Recovery must report
+// the damage at every restart, until a write marks the repair as complete.
 TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
   node.world.flip(segment_name(1), ends_in(1)[1] + 20, 1);
   ASSERT_EQ(node.start().outcome, Outcome::kDamaged);
@@ -695,6 +695,8 @@ TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
   for (uint64_t i = 1; i <= 20; ++i) ASSERT_TRUE(node.write({entry(i, 20, "fetched")}));
   Recovered recovered = node.restart();
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
+  // The damage has not cost the node its term and vote. Every write repeats them, so the node found
+  // them at the end of the old log.
   EXPECT_FALSE(has_lost_votes(recovered));
   EXPECT_EQ(recovered.hard_state, last);
   EXPECT_EQ(recovered.entries.size(), 20u);
@@ -703,6 +705,7 @@ TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
       << recovered.message;
   EXPECT_NE(node.media(1), "") << "what is left of the old log stays until then";
 
+  // Mark the repair as complete, as a node does once the leader has resent all lost entries.
   StorageWrite whole;
   whole.whole = true;
   ASSERT_TRUE(node.write(whole));
@@ -717,9 +720,10 @@ TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
 }
 
 // The files of a damaged log may still exist after a new log has replaced it. Recovery must ignore
-// them. Here, one old file has a wrong header and another has a wrong size, so recovery would
-// report an error if it checked either file.
+// them.
 TEST_F(WalDamage, WhatIsLeftOfALogThatWasReplacedSaysNothing) {
+  // Give one file a wrong header and another a wrong size. Recovery reports an error if it checks
+  // either file.
   const std::string other = node.media(2).substr(0, kSegmentRecordBytes);
   node.world.poke(segment_name(1), 0, other);
   node.world.disk.truncate(segment_name(2), 0, 0);
@@ -781,10 +785,7 @@ TEST_F(WalDamage, AnUnreadableSectorIsDamage) {
   EXPECT_NE(recovered.message.find("wal-0000000000000001 offset"), std::string::npos);
 }
 
-// Tests that the repair of a damaged log survives a power loss at any disk call. After the restart:
-// - the node must know its term and vote,
-// - the log must be either still under repair or completely repaired,
-// - all acknowledged writes must still be there.
+// Tests that the repair of a damaged log survives a power loss at any disk call.
 void crash_at_every_point_of_a_repair(const std::function<void(Node& node)>& damage) {
   uint64_t points = 0;
   for (uint64_t freeze_at = 1;; ++freeze_at) {
@@ -819,9 +820,12 @@ void crash_at_every_point_of_a_repair(const std::function<void(Node& node)>& dam
     node.world.freeze_at = 0;
     const Recovered recovered = node.restart();
     const bool damaged = recovered.outcome == Outcome::kDamaged;
+    // The log must be either completely repaired or still under repair.
     ASSERT_TRUE(recovered.outcome == Outcome::kWhole || damaged)
         << freeze_at << ": " << recovered.message;
+    // The node must know its term and vote.
     ASSERT_FALSE(has_lost_votes(recovered)) << freeze_at << ": " << recovered.message;
+    // All acknowledged writes must still be there.
     ASSERT_TRUE(!whole || recovered.outcome == Outcome::kWhole) << freeze_at;
     ASSERT_GE(recovered.hard_state.term, hard_state.term) << freeze_at;
     ASSERT_GE(recovered.entries.size(), entries) << freeze_at;
@@ -835,11 +839,11 @@ TEST(WalRepair, CrashAtEveryDiskPoint) {
   crash_at_every_point_of_a_repair([](Node& node) { node.world.flip(segment_name(1), 400, 1); });
 }
 
-// Damages the log by copying the header of its first file into its second file. The power then
-// fails while the node is replacing the damaged log with a new one. Some files of the damaged log
-// may remain, and recovery must cope with them.
+// If the power fails while the node replaces a damaged log, some of the old files may remain.
+// Recovery must cope with them.
 TEST(WalRepair, CrashAtEveryDiskPointWithAStrayHeader) {
   crash_at_every_point_of_a_repair([](Node& node) {
+    // Damage the log by copying the header of its first file into its second file.
     node.world.poke(segment_name(2), 0, node.media(1).substr(0, kSegmentRecordBytes));
   });
 }
@@ -994,10 +998,8 @@ TEST_F(WalDamage, ASegmentOfAnotherDirectoryIsSaid) {
       << recovered.message;
 }
 
-// An unreadable write at the end of the log is normal after a crash. Recovery reports damage only
-// if it finds the header of a later write. But a client can put bytes that look like such a header
-// into a command. If a crash interrupts the write of this command, recovery must not mistake these
-// bytes for a later write.
+// A client can put bytes that look like the header of a write into a command. Recovery must not
+// mistake these bytes for a later write.
 TEST(WalCrash, CommandsCannotPassForABatch) {
   Node node(1, {8192, 8192});
   node.start();
@@ -1014,6 +1016,8 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
     append_batch_record(header, forged);
   }
   ASSERT_TRUE(node.write({entry(2, 1, forged)}));
+  // Make the last write unreadable, as if a crash had interrupted it. Recovery would report this as
+  // damage only if it found the header of a later write.
   node.world.flip(segment_name(1), batch + 200, 1);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
@@ -1269,9 +1273,9 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                  .log_time_ns = 0,
                  .payload = "old"},
                 old);
-  // Secretly overwrite a piece of the snapshot with old data. The last argument says that the write
-  // belongs to snapshot 99. There is no such snapshot, so the snapshot store ignores the write.
+  // Secretly overwrite a piece of the snapshot with old data.
   node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)),
+                        // There is no snapshot 99, so the store ignores this write's completion.
                         SnapshotStore::kFirstToken + (99 << 8));
   node.world.run();
   EXPECT_FALSE(node.snapshot_ok);
@@ -1309,10 +1313,9 @@ TEST(WalSnapshot, CallsOfDroppedOnesCompleteInAnyOrder) {
   node.world.disk.set_latency({Duration(10), Duration(10), Duration(10), Duration(10)});
   node.wal->finish_snapshot();
   const std::string name = snapshot_name(LogIndex(2));
-  // This test needs a disk call for the first snapshot that is still running while later snapshots
-  // are written. A finished snapshot file is renamed, and then read back as a check. So wait for
-  // the rename, and make the read very slow.
+  // A finished snapshot file is renamed, and then read back as a check. Wait for the rename.
   while (!node.world.disk.size(name)) ASSERT_TRUE(node.world.step());
+  // Make the read so slow that it is still running while the later snapshots are written.
   node.world.disk.set_slowdown(1000);
   ASSERT_TRUE(node.world.step());
   ASSERT_TRUE(node.world.step());
@@ -1392,9 +1395,8 @@ TEST(WalSnapshot, CrashAtEveryDiskPoint) {
 TEST(WalFailure, AnyFailedCallStopsTheLog) {
   for (const DiskCall call : {DiskCall::kWrite, DiskCall::kSync, DiskCall::kCreate,
                               DiskCall::kRename, DiskCall::kSyncDirectory}) {
-    // In each run, one disk call of the kind `call` fails: the first call, then the second, and so
-    // on. The first few writes only fill new log files with zeros. Going up to 16 makes sure that
-    // writes of log entries fail too.
+    // The first few writes only fill new log files with zeros. Going up to the 16th call makes sure
+    // that writes of log entries fail too.
     for (uint64_t after = 1; after <= 16; ++after) {
       Node node(after);
       node.start();
@@ -1544,9 +1546,7 @@ TEST(WalFullDisk, ASnapshotWithoutRoomIsGivenUpAndGivesItsPartBack) {
   EXPECT_TRUE(node.write_snapshot(mark(1), {std::string(400, 'a'), std::string(400, 'b')}));
 }
 
-// The disk fills up while the next segment file is being created. The unfinished file must give its
-// space back, and a write that needs this file must wait. Then a snapshot makes the old segments
-// unnecessary. Deleting them frees space, so the waiting write must complete.
+// A write that waits for disk space must complete once compaction has freed some.
 TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   Node node(1);
   node.start();
@@ -1557,11 +1557,14 @@ TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   };
   while (segment_count(node) < 4) ASSERT_TRUE(node.write(next()));
   const uint64_t used = node.world.disk.used_bytes();
+  // The disk fills up while the next segment file is being created. The unfinished file must give
+  // its space back.
   node.world.disk.set_capacity(used + node.config.segment_bytes - 100);
   while (!node.wal->is_full()) ASSERT_TRUE(node.write(next()));
   EXPECT_EQ(node.world.disk.used_bytes(), used) << "what the next segment had taken is given back";
   EXPECT_EQ(node.wal->room_needed_bytes(), node.config.segment_bytes);
   const uint64_t held = index;
+  // Keep writing until a write needs the next segment file and has to wait.
   while (node.write(next())) {
   }
   ASSERT_TRUE(node.write_snapshot(mark(held), {std::string(500, 's')}));
@@ -1570,6 +1573,7 @@ TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   EXPECT_TRUE(node.wal->is_full()) << "the log has what it had";
 
   node.durable = false;
+  // The snapshot has made the old segments unnecessary. Deleting them frees space.
   node.wal->compact(LogIndex(held));
   node.world.run();
   node.wal->try_again();
@@ -1582,9 +1586,8 @@ TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   EXPECT_EQ(recovered.base.index + recovered.entries.size(), LogIndex(index));
 }
 
-// A snapshot covers all entries in segment 1, so compaction may remove it. But compaction must wait
-// until the first write to segment 2 is durable. Otherwise, a crash could lose that write, and
-// neither segment would be left with valid data.
+// Compaction must not remove segment 1 until the first write to segment 2 is durable. Otherwise, a
+// crash could lose that write and leave no segment with valid data.
 TEST(WalFullDisk, NothingIsRemovedBehindAWriteUnderWay) {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     Node node(seed);
@@ -1597,6 +1600,7 @@ TEST(WalFullDisk, NothingIsRemovedBehindAWriteUnderWay) {
       node.durable = false;
       node.wal->write({std::nullopt, {entry(index, 1, "a command of some length")}});
     }
+    // The snapshot covers all entries in segment 1, so compaction may remove that segment.
     node.wal->compact(LogIndex(index - 1));
     while (!node.durable && node.world.step()) {
       ASSERT_TRUE(node.durable || node.world.disk.size(segment_name(1))) << seed;

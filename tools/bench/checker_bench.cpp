@@ -114,9 +114,8 @@ struct Family {
   // The number of increments with an unknown outcome, out of every 1000 increments.
   int64_t ambiguous_per_mille = 0;
   int64_t get_per_mille = 200;
-  // The upper bound of each counter, as a percentage of the sum of all its increments. For example,
-  // with 50, increments that add up to 1000 give a bound of 500. An increment that would exceed the
-  // bound is rejected. 0 means no bound.
+  // The upper bound of each counter, as a percentage of the sum of all its increments. An increment
+  // that would exceed the bound is rejected. 0 means no bound.
   int64_t upper_share_percent = 0;
   int64_t name_count = 1;
   // If true, the generator applies one increment twice. The history is then not linearizable, and
@@ -140,10 +139,6 @@ int64_t draw_delta(BenchRandom& random, const Family& family) {
 }
 
 // Generates a random history in which each client executes one operation at a time.
-//
-// Some increments end with an unknown outcome. About half of these are applied nevertheless,
-// sometimes much later. After such an increment, the client stops, and a new client takes its
-// place.
 History make_history(const Family& family, size_t op_count, uint64_t seed) {
   BenchRandom random(seed);
   History history;
@@ -181,8 +176,10 @@ History make_history(const Family& family, size_t op_count, uint64_t seed) {
     lane.free_at = ret + 1;
     if (op.kind == Operation::Kind::kAdd && random.per_mille(family.ambiguous_per_mille)) {
       op.status = Operation::Status::kUnknown;
+      // After an unknown outcome, the client stops, and a new client takes its place.
       lane.client = next_client++;
       lane.sequence = 1;
+      // Such an increment is sometimes applied much later.
       if (random.below(4) == 0) point += random.below(20'000);
     } else {
       op.return_ns = ret;
@@ -205,6 +202,7 @@ History make_history(const Family& family, size_t op_count, uint64_t seed) {
     }
     const bool admitted = !op.upper || value + op.delta <= *op.upper;
     if (op.status == Operation::Status::kUnknown) {
+      // About half of the increments with an unknown outcome are applied nevertheless.
       if (admitted && random.below(2) == 0) value += op.delta;
       continue;
     }
@@ -301,8 +299,7 @@ constexpr int64_t kClientCounts[] = {5, 20, 100};
 constexpr int64_t kPerMilles[] = {0, 10, 50};
 
 // Returns the kinds of histories that the benchmark generates. They differ mainly in the sizes of
-// their increments: for example only 1, 10 and 100, or any number up to 1000. If `broken` is true,
-// each history contains a deliberate error: one increment is applied twice.
+// their increments. If `broken` is true, each history applies one increment twice.
 std::vector<Family> kinds(bool broken) {
   const std::vector<int64_t> chain = {1, 10, 100};
   std::vector<Family> families = {
@@ -368,24 +365,22 @@ int write_history(const BenchOptions& options) {
 
 // Returns the text of a table cell: the time in milliseconds, or "unknown" if the checker could not
 // decide.
-//
-// Some histories contain a deliberate bug: one increment is applied twice. If the checker finds no
-// violation in such a history, the cell also says "masked". The bug is invisible if another
-// increment, whose outcome is unknown, could explain the counter's value.
 std::string cell(const Measured& measured, Verdict expected) {
   const Verdict verdict = measured.result.verdict;
   if (verdict == Verdict::kUnknown) return "unknown";
+  // "masked" means that an increment was deliberately applied twice, but the checker found no
+  // violation. This happens if another increment with an unknown outcome could explain the
+  // counter's value.
   return fmt::format("{:.1f}{}", measured.ms, verdict == expected ? "" : " masked");
 }
 
-// Prints a table of the checker's running times. Each row is one kind of history (see kinds()). The
-// columns have titles such as "20 clients, 1%", which means that 20 clients took part and 1% of the
-// increments have an unknown outcome.
+// Prints a table of the checker's running times, with one row for each kind of history.
 void print_table(const BenchOptions& options, bool broken) {
   std::string head = broken ? "| deltas, one applied twice |" : "| deltas |";
   std::string rule = "|---|";
   for (int64_t client_count : kClientCounts) {
     for (int64_t per_mille : kPerMilles) {
+      // The percentage is the share of increments with an unknown outcome.
       head += fmt::format(" {} clients, {}% |", client_count, per_mille / 10);
       rule += "---:|";
     }

@@ -1,6 +1,8 @@
-// sim_bench: measures the speed of the simulator, in events per second and in runs per hour on one
-// CPU core. It simulates one run after the other, each with its own seed, random parameters and
-// random faults. All correctness checks are enabled. `./dev bench parts` starts this program.
+// sim_bench: measures the speed of the simulator on one CPU core, in events per second and runs per
+// hour. `./dev bench parts` starts this program.
+//
+// Each run has its own seed, random parameters and random faults. All correctness checks are
+// enabled.
 #include <fmt/format.h>
 
 #include <algorithm>

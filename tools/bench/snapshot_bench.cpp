@@ -159,11 +159,8 @@ class Bench {
     for (uint64_t i = 0; i < kNames; ++i) increment(i);
   }
 
-  // Measures how much background work delays increments. Applies increments for at least `turn_ns`
-  // nanoseconds, and returns the longest pause between two of them.
-  //
-  // After every 16 increments, calls step(has_time_left), which does some background work and
-  // returns true when that work is complete. The measurement ends once the time is up and the work
+  // Applies increments for at least `turn_ns` nanoseconds, and returns the longest pause between
+  // two of them. step(has_time_left) must do some background work, and return true when that work
   // is complete.
   template <class Step>
   Gaps turn(int64_t turn_ns, Step step) {
@@ -174,6 +171,7 @@ class Bench {
     const int64_t end = begin + turn_ns;
     int64_t wall_before = begin;
     int64_t cpu_before = clock_ns(CLOCK_THREAD_CPUTIME_ID);
+    // Call step() after every 16 increments, until the time is up and the work is complete.
     for (bool content = true; wall_before < end || !content; content = step(wall_before < end)) {
       for (int i = 0; i < kStepApplies; ++i) {
         increment(draw(7, index_) % kNames);
@@ -229,9 +227,8 @@ class Snapshots {
   Snapshots(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
       : state_(state), file_(file), piece_bytes_(piece_bytes) {}
 
-  // Does a small part of the work on the current snapshot, or begins the next snapshot. `time`
-  // means "the benchmark has time left". Without time left, no new snapshot begins, and this
-  // function returns true as soon as the last snapshot is written.
+  // Does a small part of the work on the current snapshot, or begins the next one. Returns true
+  // once the benchmark has no `time` left and the last snapshot is written.
   bool step(bool time) {
     if (!file_.idle()) return false;
     if (!reader_) {

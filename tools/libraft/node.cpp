@@ -1,10 +1,5 @@
 // Connects libraft to the simulator. This file implements the library's two interfaces: raft_io for
 // input and output, and raft_fsm for the state machine.
-//
-// libraft expects set_term() and set_vote() to block until the disk has synced, but nothing can
-// block in the simulator. So the node imitates blocking: the two functions return at once, but the
-// node sends nothing and handles no input until the sync is complete. The other nodes cannot tell
-// the difference.
 #include "tools/libraft/node.h"
 
 #include <fmt/format.h>
@@ -55,13 +50,14 @@ class Node final : public sim::SystemNode {
   }
 
  private:
-  // A client's request that libraft has not completed yet. An increment uses the field `apply`. A
-  // read uses `barrier`, which commits an empty log entry. In libraft, that is the only way to make
-  // sure that a read sees the latest state.
+  // A client's request that libraft has not completed yet.
   struct Waiting {
     Node* node = nullptr;
     sim::SystemRequest request;
+    // Used for an increment.
     struct raft_apply apply = {};
+    // Used for a read. A barrier commits an empty log entry, which is libraft's only way to make
+    // sure that a read sees the latest state.
     struct raft_barrier barrier = {};
   };
 
@@ -147,6 +143,9 @@ void Node::connect_disk() {
     *count = store.log().entries.size();
     return 0;
   };
+  // libraft expects set_term() and set_vote() to block until the disk has synced, but nothing can
+  // block in the simulator. Instead, the node sends nothing and handles no input until the sync is
+  // complete, which looks the same to other nodes.
   io_.set_term = [](raft_io* io, raft_term term) {
     of(io).store_.set_term_and_vote(term, 0);
     return 0;
@@ -320,9 +319,8 @@ void Node::on_applied(void* data, int status) {
 
 void Node::answer(const Waiting& waiting, Result result) {
   outputs_.push_back([this, number = waiting.request.number, result, reply = reply_] {
-    // Tell the client who the leader is only if this node is a voter. In libraft, a non-voter may
-    // still name a leader that stepped down long ago. The non-voter and that former leader could
-    // then redirect the client to each other forever.
+    // Only a voter tells the client who the leader is. In libraft, a non-voter may still name a
+    // former leader, and the two could redirect the client to each other forever.
     const bool is_voter = std::ranges::count(*voters(), env_.node_id()) > 0;
     env_.answer({number, result, reply, is_voter ? status()->leader : kNoNode});
     waiting_.erase(number);
@@ -334,8 +332,7 @@ void Node::transfer_leadership(NodeId to) {
 }
 
 // Makes one change that brings the voters closer to `wanted`. libraft can change only one member at
-// a time, and refuses while the previous change is incomplete. A new node takes two changes: it is
-// first added without a vote, and later made a voter.
+// a time, and refuses while the previous change is incomplete.
 void Node::change_one_voter(const std::vector<NodeId>& wanted) {
   const auto tell = [&](int error, std::string_view what, raft_id id) {
     if (error == 0) env_.trace(fmt::format("{} n{}", what, id));
@@ -344,6 +341,7 @@ void Node::change_one_voter(const std::vector<NodeId>& wanted) {
     const raft_id id = voter.value();
     const auto member = std::find_if(members().begin(), members().end(),
                                      [&](const raft_server& server) { return server.id == id; });
+    // A new node takes two changes: it is first added without a vote, and later made a voter.
     if (member == members().end()) {
       return tell(raft_add(&raft_, &change_, id, address_of(id).c_str(), nullptr), "adds", id);
     }

@@ -16,6 +16,9 @@ Store::Store(sim::NodeEnv& env)
       vote_file_(env.node_disk(), "vote", kVoteFile),
       log_file_(env.node_disk(), "log", kLogFile) {
   env.node_disk().set_client(this);
+  // A real cluster stores its initial state safely before its nodes start, so no crash may damage
+  // that state. Simulated crashes can damage the disk, so create the state in memory at every
+  // start.
   if (env.node_id() <= env.first_voters().back()) bootstrap();
   for (const std::string& record : vote_file_.recover()) {
     PackedReader reader(record);
@@ -27,10 +30,6 @@ Store::Store(sim::NodeEnv& env)
 
 // Creates the initial state of a new group, as raft_bootstrap() would: term 1, and one log entry
 // that lists the first members.
-//
-// No crash may damage this state, because a real cluster stores it safely before its nodes start.
-// Simulated crashes can damage data on the disk, so the state is not written there. Instead, this
-// function creates it again at every start.
 void Store::bootstrap() {
   raft_configuration members;
   raft_configuration_init(&members);
@@ -99,6 +98,7 @@ void Store::replay(std::string_view change) {
     const raft_index covered = reader.number();
     if (trailing > 0 && covered < log_.first_index + trailing) return;
     const raft_index first_kept = covered + 1 - trailing;
+    // libraft sets `trailing` to 0 for a snapshot from the leader, which replaces the whole log.
     entries.erase(entries.begin(), trailing == 0 ? entries.end() : position_of(first_kept));
     log_.first_index = first_kept;
   }

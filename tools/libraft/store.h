@@ -1,8 +1,5 @@
 // Store keeps the term, the vote, the log and the snapshot of a libraft node on the simulated disk.
-// It reports a change as complete only after syncing it. Until then, a crash may lose the change.
-//
-// As in libraft's own storage code, the term and the vote have a file of their own, so that a vote
-// need not wait for a slow append to the log.
+// A change is complete only after it is synced. Until then, a crash may lose it.
 #pragma once
 
 #include <deque>
@@ -44,8 +41,7 @@ class Store final : private DiskClient {
   // Removes the entry at `index` and all entries after it.
   void truncate(raft_index index);
   // Saves the snapshot, and deletes the log entries that it covers, except for the last `trailing`
-  // of them. The value 0 is special: it deletes the whole log, even entries after the snapshot.
-  // libraft passes 0 for a snapshot that it has received from the leader.
+  // of them. If `trailing` is 0, deletes the whole log, even entries after the snapshot.
   void save_snapshot(const raft_snapshot& snapshot, unsigned trailing, Done done);
 
   // Simulates the delay of a disk read, and then calls `done`.
@@ -61,6 +57,8 @@ class Store final : private DiskClient {
 
   enum Token : DiskToken { kVoteFile, kLogFile, kRead };
   sim::NodeEnv& env_;
+  // As in libraft's own storage code, the term and the vote have a file of their own, so that a
+  // vote need not wait for a slow append to the log.
   sim::Journal vote_file_;
   sim::Journal log_file_;
   raft_term term_ = 0;

@@ -81,18 +81,17 @@ std::string node_json(const NodeAnswer& answer) {
 }
 
 // If a node does not belong to the group, returns a line that says so, and what the user can do.
-// Otherwise, returns an empty string. The leader's list of members decides, so the result is also
-// empty if no leader was found (`leader` is null).
+// Otherwise, returns an empty string.
 std::string membership_trouble(const NodeAnswer& answer, const net::Status* leader) {
+  // Only the leader's list of members counts, so report nothing if there is no leader.
   if (leader == nullptr || leader->members().empty()) return {};
   const bool is_member =
       std::any_of(leader->members().begin(), leader->members().end(),
                   [&](const net::Member& member) { return member.id() == answer.id.value(); });
   const uint64_t id = answer.id.value();
   if (answer.message.status().role() == "waiting") {
-    // The node believes that it has not been added yet, but this may be out of date. If the leader
-    // lists the node as a member and is connected to it, the node will soon receive the group's
-    // data. The user need not do anything.
+    // The node may not know yet that it has been added. If the leader lists it as a member and is
+    // connected, the node will soon get the group's data, so the user need not do anything.
     if (is_member && is_connected(*leader, id)) return {};
     const std::string command = members_command_text(printable(leader->group()));
     return is_member
@@ -189,9 +188,8 @@ void print_shot(const ClusterFlags& flags, const Shot& shot) {
              json_string(shot.text), shot.node.value());
 }
 
-// Finds out which nodes need a new snapshot, and returns one Shot per node. Two kinds of nodes are
-// skipped: those that have not answered, and those that have applied nothing since their last
-// snapshot. They get their final Shot::outcome here. For all others, the outcome stays empty.
+// Finds out which nodes need a new snapshot. Returns one Shot per node, whose `outcome` is empty if
+// the node should be asked to take one.
 std::vector<Shot> find_what_is_new(const std::vector<NodeAnswer>& answers) {
   std::vector<Shot> shots;
   for (const NodeAnswer& answer : answers) {
@@ -236,6 +234,7 @@ std::vector<std::string> table_lines(const std::vector<std::vector<std::string>>
   for (size_t column = 0; column < rows.front().size(); ++column) {
     size_t cell = 0;
     for (const auto& row : rows) cell = std::max(cell, row[column].size());
+    // Leave out the remaining columns if this one does not fit.
     if (column > 0 && lines.front().size() + 2 + cell > width) break;
     for (size_t i = 0; i < rows.size(); ++i) {
       if (column > 0) lines[i] += "  ";
@@ -352,14 +351,15 @@ std::string refused_nodes(const std::vector<NodeAnswer>& answers) {
   // Maps (refused node, reason) to the refusing nodes. For example, (3, "wrong cluster") -> {1, 2}
   // means that nodes 1 and 2 refuse node 3. This way, each reason is printed only once.
   std::map<std::pair<uint64_t, std::string>, std::vector<uint64_t>> refusing;
-  // A misconfigured node may refuse connections from healthy nodes. The message should then blame
-  // the refusing node. For example, 3 -> {1, 2} means that node 3 refuses nodes 1 and 2, although
-  // they work with the leader and node 3 does not.
+  // Maps a node that seems misconfigured to the healthy nodes that it refuses. For example,
+  // 3 -> {1, 2} means that node 3 refuses nodes 1 and 2.
   std::map<uint64_t, std::vector<uint64_t>> refused_by_outsider;
   for (const NodeAnswer& answer : answers) {
     const uint64_t id = answer.id.value();
     for (const net::Status::Peer& peer : answer.message.status().peers()) {
       if (peer.refused_because().empty()) continue;
+      // If the refused node works with the leader and the refusing node does not, blame the
+      // refusing node.
       if (takes_part(peer.id()) && !takes_part(id)) {
         refused_by_outsider[id].push_back(peer.id());
       } else {

@@ -1,8 +1,4 @@
 // The subcommands of tallyctl for administrators: status, members, snapshot and transfer.
-//
-// Each of these functions prints its result, returns the exit code of tallyctl, and ends within
-// --timeout-ms. The exit code is 2 (kExitUsage) if most nodes refuse this client and none accepts
-// it, for example because the cluster name is wrong.
 #pragma once
 
 #include <cstdint>
@@ -16,6 +12,9 @@ namespace tally::tools {
 
 // The longest time that a command waits for the status of a node.
 inline constexpr Duration kStatusTimeout = std::chrono::seconds(2);
+
+// Each of the four commands below ends within --timeout-ms, and returns the exit code of tallyctl.
+// The code is 2 (kExitUsage) if most nodes refuse this client and none accepts it.
 
 // Prints the state of all nodes. Returns 0 if there is a leader.
 int status_command(const ClusterFlags& flags, const Cluster& cluster);
@@ -40,9 +39,8 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
 
 // ---- Texts that `tallyctl status` and `tallyctl watch` have in common ----
 
-// Returns the lines of a table. Each column is as wide as its widest cell. The columns in `left`
-// are aligned to the left, and all others to the right. Leaves out columns on the right if the
-// table would otherwise be wider than `width`.
+// Formats `rows` as the lines of a table, leaving out the last columns if they do not fit into
+// `width`. The columns in `left` are left-aligned, and the others right-aligned.
 std::vector<std::string> table_lines(const std::vector<std::vector<std::string>>& rows,
                                      const std::set<size_t>& left, size_t width);
 // Returns a size for people, such as "120 MB".

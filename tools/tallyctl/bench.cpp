@@ -90,9 +90,8 @@ class Bench {
   // Holds the data of one operation in flight, and is then reused for the next one. Each client has
   // options_.pipeline slots, which limits its number of operations in flight.
   struct Slot {
-    // The history file shows each Slot as a separate client, and `lane` is that client's number.
-    // The Slot gets a new number after an operation with an unknown outcome, because `tallysim
-    // check` allows no further operations from a client after such an outcome.
+    // The client number of this Slot in the history file, which shows each Slot as a separate
+    // client.
     uint64_t lane = 0;
     uint64_t sequence = 0;
     bool busy = false;
@@ -238,10 +237,6 @@ Time Bench::due_at(uint64_t number) const {
 }
 
 // Starts the operations that are due according to --rate. Does nothing without --rate.
-//
-// If all clients are busy, a due operation starts late, and the delay counts as latency. Some due
-// operations may not start at all before the benchmark ends. Their number is reported, because
-// leaving them out silently would make the latencies look too good.
 void Bench::begin_due(Time now) {
   if (options_.rate == 0 || load_ended_) return;
   const uint64_t due = due_count(std::min(now, ends_at_));
@@ -249,12 +244,15 @@ void Bench::begin_due(Time now) {
     const auto [load, slot] = idle_.front();
     idle_.pop_front();
     if (load->client->has_room()) {
+      // Pass the time at which the operation was due, so that a late start counts as latency.
       begin(*load, slot, due_at(begun_), now);
     } else {
       idle_.emplace_back(load, slot);
     }
   }
   load_ended_ = !may_begin(now);
+  // Count the due operations that never started. Leaving them out of the report would make the
+  // latencies look too good.
   if (load_ended_) not_begun_ = due - begun_;
 }
 
@@ -266,6 +264,8 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
     since_sent_.add(now - done.first_sent_at.value_or(slot.due));
   }
   if (history_ != nullptr) record(slot, done, now);
+  // `tallysim check` allows no further operations from a client after an unknown outcome. So the
+  // slot continues under a new client number.
   if (done.outcome == Outcome::kUnknown) {
     slot.lane = next_lane_++;
     slot.sequence = 0;
@@ -280,10 +280,9 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
 }
 
 // Starts a new operation in each idle slot of the client `load`. Used only without --rate.
-//
-// A client may not run too far ahead of its oldest unanswered request (see kSessionWindow). So if
-// one answer is very late, the client must pause, and its idle slots stay in `load.held`.
 void Bench::begin_held(Load& load, Time now) {
+  // A client may not run too far ahead of its oldest unanswered request (see kSessionWindow). So if
+  // one answer is very late, has_room() is false, and the idle slots must wait.
   while (!load.held.empty() && load.client->has_room() && may_begin(now)) {
     const size_t slot = load.held.back();
     load.held.pop_back();

@@ -13,8 +13,7 @@ namespace tally::tools {
 struct BenchOptions {
   uint64_t clients = 16;  // each client has its own session and its own connections
   uint64_t pipeline = 1;  // the number of operations that each client has in flight
-  // How many operations all clients together should start per second. If all clients are busy, an
-  // operation starts late, and the wait counts as latency. 0 means no fixed rate: each client
+  // How many operations all clients together should start per second. If this is 0, each client
   // starts its next operation when an earlier one has ended.
   uint64_t rate = 0;
   uint64_t seconds = 10;     // the duration of the benchmark
@@ -32,7 +31,8 @@ struct BenchOptions {
   bool spread = false;  // each client starts with a random node, not with the leader
 };
 
-// Runs the benchmark and prints its results. Returns tallyctl's exit code.
+// Runs the benchmark and prints its results. Returns tallyctl's exit code. With a fixed rate, the
+// time that an operation waits for a free client counts as latency.
 int bench(const ClusterFlags& flags, const Cluster& cluster, const BenchOptions& options);
 
 }  // namespace tally::tools

@@ -214,6 +214,7 @@ std::string CtlClient::peers_error(bool has_peers) const {
 }
 
 bool CtlClient::finds_no_majority() const {
+  // The first condition makes the result false if no node has answered.
   return last_reason_ == Reason::kNoMajority &&
          std::all_of(troubles_.begin(), troubles_.end(), [](const Trouble& trouble) {
            return trouble.unreached || trouble.leaderless;
@@ -507,9 +508,8 @@ Cluster with_new_members(Cluster cluster) {
       });
       cluster.nodes.push_back(found);
     }
-    // The loop above has skipped the group's original members, because `members` has no addresses
-    // for them. But the answering node also reports the addresses of the peers that it is connected
-    // to. Add those peers to `cluster` if they are still missing.
+    // `members` has no addresses for the group's original members. To find those, also add the
+    // peers that the answering node is connected to.
     const auto& peers = answer.message.status().peers();
     if (members.empty() || peers.size() > static_cast<int>(kMembersMax)) continue;
     for (const net::Status::Peer& peer : peers) {

@@ -108,9 +108,8 @@ class CtlClient final : private ClientNetworkOwner {
   bool finds_no_leader() const {
     return last_reason_ == Reason::kNotLeader || last_reason_ == Reason::kNoMajority;
   }
-  // Returns true if most nodes seem to be down, so that it is useless to wait for a read. The sign
-  // of this is that every reachable node reports having had no leader for a long time. Returns
-  // false if no node has answered.
+  // Returns true if every reachable node reports that it has had no leader for a long time. Most
+  // nodes are then probably down, so it is useless to wait for a read.
   bool finds_no_majority() const;
   // Returns the node that was the last to answer, or kNoNode if no node has answered.
   NodeId last_node() const { return last_node_; }
@@ -119,9 +118,8 @@ class CtlClient final : private ClientNetworkOwner {
   bool is_refused_by_all() const { return network_.refusal_count() == troubles_.size(); }
   // Returns true if this client has tried to connect to every node, and all attempts have failed.
   bool has_reached_nobody() const;
-  // Returns an error message if no node can be reached because of the flag --peers: either the user
-  // has not given the flag (`has_peers` is false), or none of its host names can be resolved.
-  // Retrying does not help after this error. In all other cases, returns an empty string.
+  // Returns an error message if no node can be reached because --peers is missing or none of its
+  // host names can be resolved. Retrying does not help then. Otherwise, returns an empty string.
   std::string peers_error(bool has_peers) const;
   // Returns true if more than half of the nodes have refused the handshake, and none has accepted
   // it. The remaining nodes are then too few to execute an operation.

@@ -151,9 +151,7 @@ int CounterWalk::run() {
   return left_some ? kExitNotApplied : kExitDone;
 }
 
-// Starts the next requests. The list of counters is processed one page at a time. First, this
-// function removes the current page's counters (to_remove_), as many at once as the client allows.
-// When all removals are done, it asks the cluster for the next page.
+// Starts the next requests: removals of counters, or a read of the next page.
 void CounterWalk::start_next() {
   if (failure_) return;
   while (!to_remove_.empty() && client_.has_room()) {
@@ -161,22 +159,20 @@ void CounterWalk::start_next() {
     to_remove_.pop_back();
     remove(std::move(counter));
   }
+  // Ask for the next page only when all of the current page's removals are done.
   if (client_.open_count() > 0 || is_complete_) return;
   client_.start(monotonic_now(), kPage, Client::Query{list_query(counters_.prefix, after_)});
 }
 
 // Removes a counter by subtracting its value, because a counter with the value 0 is not stored.
-//
-// The request is conditional: its bounds `lower` and `upper` allow only the expected result. If
-// another client has changed the counter in the meantime, the request is refused, so the other
-// client's change is not lost.
 void CounterWalk::remove(Counter&& counter) {
-  // Bring the counter to 0, which removes it. The value -2^63 needs two steps, because +2^63 does
-  // not fit into an int64_t. The first step brings the counter to -1, and on_removed() then queues
-  // the second step.
+  // The value -2^63 needs two steps, because +2^63 does not fit into an int64_t. The first step
+  // brings the counter to -1, and on_removed() then queues the second step.
   const bool is_lowest = counter.value == std::numeric_limits<int64_t>::min();
   const int64_t delta = is_lowest ? std::numeric_limits<int64_t>::max() : -counter.value;
   const int64_t rest = counter.value + delta;
+  // The bounds allow only the expected result. So if another client has changed the counter in the
+  // meantime, the request is refused, and that client's change is not lost.
   client_.start(monotonic_now(), ++last_id_,
                 Client::Execute{increment_command(
                     {.name = counter.name, .delta = delta, .lower = rest, .upper = rest})});
@@ -226,12 +222,10 @@ void CounterWalk::on_removed(const Client::Done& done) {
     }
     return;
   }
-  // remove() subtracts the counter's value, on the condition that the value has not changed. If
-  // another client has changed it, the request is rejected in one of two ways. Neither counts as a
-  // failure:
+  // It is not a failure if another client has changed the counter in the meantime:
   // - kRefused: The counter has a different value now.
-  // - kRecordsFull: The counter is already gone. The subtraction would create it again, and the
-  //   cluster has no room for another counter.
+  // - kRecordsFull: The counter is already gone, and the cluster has no room to create it again for
+  //   the subtraction.
   const bool has_changed = done.reason == Reason::kRefused || done.reason == Reason::kRecordsFull;
   if (!has_changed && !failure_) failure_ = done;
 }

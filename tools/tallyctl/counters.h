@@ -1,8 +1,7 @@
 // `tallyctl counters`: lists the counters of the cluster, and removes those that nobody needs.
 //
-// Every client that is allowed to increment counters can also create new ones. So a faulty or
-// malicious client can fill the cluster with useless counters, until tallyd's limit --counters-max
-// is reached. With this command, an administrator can find and remove them.
+// Any client that may increment counters can also create them. So a faulty or malicious client can
+// fill the cluster with useless counters, up to the limit --counters-max.
 #pragma once
 
 #include <string>

@@ -174,9 +174,8 @@ class Changer {
   Cluster cluster_;
   std::vector<NodeAnswer> answers_;  // the newest answer of each node
   net::Status leader_;               // the newest status of the leader
-  // The lists of members that the group must reach, one after the other. Usually, there is only one
-  // list. Replacing a node by a new one with the same id takes two: first the group without the old
-  // node, and then the group with the new one.
+  // The lists of members that the group must reach, one after the other. There is only one list,
+  // unless a node is replaced by a new one with the same id.
   std::vector<MemberMap> targets_;
   std::string told_;
   // True if the leader has refused a change because this client has no permission for it.
@@ -197,10 +196,8 @@ bool Changer::ask_leader() {
   return true;
 }
 
-// Asks one node for its status, and stores the answer in `status`. `text` names the node, in the
-// form ID=HOST:PORT. The id and the address are stored in `member`. Keeps trying for a while,
-// because the node may still be starting. If the node does not answer, the error message includes
-// `advice` on how to start it.
+// Parses `text` (ID=HOST:PORT) into `member`, and asks that node for its `status`. If the node does
+// not answer, the error message includes `advice` on how to start it.
 Problem Changer::ask_node(const std::string& text, std::string_view advice, net::Member& member,
                           net::Status& status) const {
   Cluster only = cluster_;
@@ -210,6 +207,7 @@ Problem Changer::ask_node(const std::string& text, std::string_view advice, net:
   const PeerAddress& node = only.nodes.front();
   member.set_id(node.id.value());
   member.set_address(node.address);
+  // Keep trying for a while, because the node may still be starting.
   const Time until = monotonic_now() + std::min(timeout_of(flags_), kStartPatience);
   NodeAnswer answer = ask_status(only, kStatusTimeout).front();
   while ((!answer.error.empty() || answer.message.status().role() == "starting") &&
@@ -241,9 +239,8 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
   member.set_directory_id(status.new_directory_id());
   const MemberMap now = members_of(leader_);
   if (member.directory_id() != 0) {
-    // The node is waiting to join the group. It refuses connections from nodes that it does not
-    // know, so the group can reach it only if it already knows at least one member. It then learns
-    // the other members from that one.
+    // The node is waiting to join. It refuses connections from unknown nodes, so it must already
+    // know at least one member. That member will tell it about the others.
     const bool knows_member =
         std::any_of(status.peers().begin(), status.peers().end(),
                     [&](const auto& peer) { return now.find(peer.id()) != now.end(); });
@@ -253,9 +250,8 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
                         member.id(), member.address()),
             kExitNotApplied};
   }
-  // At this point, the node that the user wants to add is not waiting to join. That is fine if it
-  // is already a member with this address, for example because the user has run this command
-  // before. Otherwise, it is an error.
+  // The node is not waiting to join. That is fine only if it is already a member with this address,
+  // for example because the user is repeating the command.
   const auto old = now.find(member.id());
   if (old != now.end() && old->second.address() == member.address()) return {};
   return {fmt::format("node {} at {} is not waiting to be added. Start it with an empty data "
@@ -264,11 +260,7 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
           kExitNotApplied};
 }
 
-// Checks that a member is really running at its new address, before the group starts to use that
-// address. `text` names the member and the new address, as ID=HOST:PORT.
-//
-// A mistyped address would cut the member off. If the group lost its majority as a result, it could
-// not even commit a correction.
+// Checks that a member is really running at its new address. `text` has the form ID=HOST:PORT.
 Problem Changer::meet_moved_node(const std::string& text) const {
   net::Member member;
   net::Status status;
@@ -284,9 +276,8 @@ Problem Changer::meet_moved_node(const std::string& text) const {
       kExitNotApplied};
 }
 
-// Checks `member`, a node that the user wants to add. Returns an error message if the group already
-// has a node with the same id but a different data directory. Without this check, tallyctl would
-// find the id in the group, and wrongly conclude that `member` has already been added.
+// Returns an error message if the group already has a node with the same id as the new node
+// `member`, but with a different data directory.
 Problem Changer::disk_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
@@ -376,6 +367,8 @@ Problem Changer::find_targets(const MembersChange& change) {
     added.set_votes(!change.learner);
   }
   if (change.verb == "add") {
+    // Without this check, tallyctl could find an old node with the same id in the group, and
+    // wrongly conclude that the new node has already been added.
     const Problem problem = disk_conflict(added);
     if (!problem.text.empty()) return problem;
     members[added.id()] = added;
@@ -392,14 +385,16 @@ Problem Changer::find_targets(const MembersChange& change) {
     members[change.node].set_votes(true);
   } else if (change.verb == "move") {
     if (!is_member()) return unknown;
+    // Check the address first, because a mistyped one would cut the member off. If the group lost
+    // its majority as a result, it could not even commit a correction.
     const Problem problem = meet_moved_node(fmt::format("{}={}", change.node, change.address));
     if (!problem.text.empty()) return problem;
     members[change.node].set_address(change.address);
   } else {
+    // The command `replace` swaps the old node `change.node` for the new node `added`.
     const bool is_new = added.directory_id() != 0;
-    // The command `replace` swaps the old node `change.node` for the new node `added`. The old node
-    // must normally be a member. But if the new node is already a voter, assume that the user is
-    // repeating a command that has succeeded, and allow it.
+    // If the new node is already a voter, assume that the user is repeating a command that has
+    // succeeded. The old node then need not be a member any more.
     const bool is_done = members.contains(added.id()) && members[added.id()].votes();
     if (!is_member() && !is_done && change.node != added.id()) return unknown;
     const Problem problem = is_member() ? mistaken_node(change.node) : Problem();
@@ -416,9 +411,8 @@ Problem Changer::find_targets(const MembersChange& change) {
   return {};
 }
 
-// The members are changed step by step, from the current list `now` to the list `target`. Returns
-// the list after the next step. If that step would give a vote to a learner that has not caught up
-// yet, returns `now` unchanged, and describes the learner's progress in `delay`.
+// Returns the members after the next step from `now` towards `target`. If the step must wait for a
+// learner to catch up, returns `now`, and describes the progress in `delay`.
 MemberMap Changer::next_step(const MemberMap& now, const MemberMap& target, Delay& delay) const {
   const net::Status::Peer unknown;
   const MemberMap next = step_towards(now, target);
@@ -428,6 +422,7 @@ MemberMap Changer::next_step(const MemberMap& now, const MemberMap& target, Dela
                                    [id = id](const auto& each) { return each.id() == id; });
     const net::Status::Peer& node = peer == leader_.peers().end() ? unknown : *peer;
     const uint64_t match = node.match_index();
+    // This step gives a vote to a learner, so the learner must have caught up.
     if (match > 0 && match + kLagMax >= leader_.last_index()) continue;
     delay.received = match + node.snapshot_pieces_received();
     delay.reason =
@@ -603,9 +598,9 @@ std::string Changer::go_to(const MemberMap& target) {
           is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalPatience);
       if (is_final) return why;
     }
-    // A change in the status text `why` shows progress, so restart the timeout. The exception is
-    // the wait for a new node to catch up (`waits`). During that wait, the text contains the length
-    // of the leader's log, so it changes even if the new node is stuck.
+    // Restart the timeout if the status text has changed, because that shows progress. Ignore the
+    // text while a new node is catching up: it then contains the leader's log length, which can
+    // grow even if the node is stuck.
     if (!waits && why != progress) until = monotonic_now() + timeout_of(flags_);
     progress = why;
     sleep_for(kPollInterval);

@@ -1,9 +1,7 @@
 // The subcommands of `tallyctl members` that change which nodes belong to a running group.
 //
-// Each subcommand first computes which members the group should have. Then it changes the group in
-// safe steps until it has these members. For example, a new node first gets the log as a learner,
-// and votes only when it has caught up. If a command is interrupted, it can simply be repeated,
-// because it continues where it stopped.
+// Each subcommand computes which members the group should have, and then gets there in safe steps.
+// An interrupted command can simply be repeated: it continues where it stopped.
 #pragma once
 
 #include <cstdint>

@@ -1,8 +1,7 @@
 // Command-line options whose value is a decimal integer in a certain range.
 //
-// CLI11 could parse such options itself, but it is too tolerant. It interprets 010 as 8 and 0x10 as
-// 16, and replaces a number that is too large with the largest valid one. The functions in this
-// file reject such values.
+// CLI11's own parsing is too tolerant: it reads 010 as 8, and replaces a number that is too large
+// with the largest valid one. These functions reject such values.
 #pragma once
 
 #include <CLI/CLI.hpp>
@@ -18,9 +17,8 @@ namespace tally::tools {
 // error message.
 std::string parse_number(const std::string& text, int64_t lowest, int64_t highest, int64_t& out);
 
-// Adds an option to `app` whose value is a whole number. The parser will store the value in
-// `target`, so `target` must exist until the command line was parsed. If `name` does not begin with
-// a dash, the option is a positional argument.
+// Adds an integer option to `app`, or a positional argument if `name` does not begin with a dash.
+// The value is stored in `target`, which must exist until the command line has been parsed.
 CLI::Option* add_number(CLI::App& app, const std::string& name, int64_t& target,
                         const std::string& help,
                         int64_t lowest = std::numeric_limits<int64_t>::min(),

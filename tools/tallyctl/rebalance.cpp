@@ -129,6 +129,7 @@ int rebalance_command(const ClusterFlags& flags, const Cluster& cluster) {
     print_result(flags, {}, 0, why.exit);
     return why.exit;
   }
+  // Collect the names of all groups that the nodes host.
   std::set<std::string> names = {cluster.group};
   for (const NodeAnswer& answer : answers) {
     for (const std::string& name : answer.message.status().groups()) {

@@ -6,10 +6,8 @@
 
 namespace tally::tools {
 
-// Asks the nodes in `cluster` which Raft groups they host. Spreads the leaders of these groups more
-// evenly over the members that can lead, by handing over leadership. Then prints how many groups
-// each node leads, and returns the exit code of tallyctl. --timeout-ms applies to each group
-// separately.
+// Spreads the leaders more evenly, prints how many groups each node leads, and returns the exit
+// code of tallyctl. --timeout-ms applies to each group separately.
 int rebalance_command(const ClusterFlags& flags, const Cluster& cluster);
 
 }  // namespace tally::tools

@@ -115,11 +115,11 @@ std::string Survivor::open(const std::string& directory) {
   return read_members(recovered);
 }
 
-// Loads the snapshot that consists of `pieces`, and copies its list of members, if it has one, into
-// `members`. `machine` only tells which kind of state machine has written the snapshot. Returns an
-// empty string on success, and otherwise an error message.
+// Copies the list of members from the snapshot in `pieces` into `members`, if the snapshot has such
+// a list. Returns an empty string on success, and otherwise an error message.
 std::string load_members(const std::vector<std::string>& pieces, const StateMachine& machine,
                          Members& members) {
+  // `machine` only tells the loader which kind of state machine has written the snapshot.
   SnapshotLoader loader(machine);
   for (const std::string& piece : pieces) {
     std::string error = loader.add(piece);
@@ -169,12 +169,14 @@ std::string Survivor::remove_others() {
   const Member self{.id = identity_.node_id,
                     .directory_id = identity_.directory_id,
                     .address = members_.find(identity_.node_id)->address};
-  // Update the log last. Once the log lists this node as the only member, this command refuses to
-  // run again. So if the program is interrupted earlier, the user can still repeat the command.
-  // Updating the node file a second time does no harm.
+  // Update the node file before the log, so that an interrupted command can be repeated. Updating
+  // the node file twice does no harm, but the command refuses to run once the log lists this node
+  // as the only member.
   std::string error = node_file_.leave_others(self, members_.all());
   if (!error.empty()) return error;
 
+  // Append the same log entries with which a leader would remove all other nodes. The only
+  // difference is that no majority has to agree.
   NewGroup group = form_new_group(hard_state_.term, last_, members_, self);
   StorageWrite write;
   write.hard_state = group.hard_state;
@@ -188,14 +190,12 @@ std::string Survivor::remove_others() {
   return error_;
 }
 
-// Checks that the unsafe recovery is really needed. It is not needed if the running voters and this
-// node still form a majority, because the group can then continue without losing data. Returns an
-// error message in that case, and otherwise an empty string.
-//
-// The addresses of the other voters come from this node's log and from `flags`.
+// Returns an error message if the running voters and this node still form a majority, because the
+// group can then continue without losing data. Otherwise, returns an empty string.
 std::string find_majority(const Survivor& survivor, ClusterFlags flags) {
   flags.cluster = survivor.node_file().cluster();
   flags.group = survivor.node_file().group();
+  // The addresses of the other voters come from `flags` and from this node's log.
   Cluster nodes;
   // An invalid flag, such as a mistyped --peers, must not prevent the recovery. In that case,
   // ignore the addresses from the flags, and use only those in the log.

@@ -1,9 +1,7 @@
 // `tallyctl unsafe-recover`: the last resort when a majority of the nodes is lost for good.
 //
-// The command changes the data directory of a surviving node, which must be stopped. It removes all
-// other nodes from the group. To do so, it appends the same log entries with which a leader would
-// remove them. The only difference is that no majority has to agree. Afterwards, the node is a
-// normal group of one voter, to which new nodes can be added.
+// The command turns a surviving node, which must be stopped, into a normal group of one voter. New
+// nodes can then be added to this group.
 #pragma once
 
 #include <string>

@@ -152,11 +152,8 @@ using Buckets = std::array<uint64_t, LatencyHistogram::kBucketCount>;
 // Remembers the answers of the nodes, and finds out what has changed since the previous ones.
 class Watch {
  public:
-  // Stores the newest answers of all nodes, and compares them with the previous ones. Returns true
-  // if the members of the group have changed.
-  //
-  // `asked_at` is when the nodes were asked. Rates such as increments per second are based on the
-  // interval between two `asked_at` values, so that a slow answer does not distort them.
+  // Stores the answers of all nodes, which were asked at `asked_at`, and compares them with the
+  // previous answers. Returns true if the members of the group have changed.
   bool add(std::vector<NodeAnswer> answers, Time asked_at);
   // Returns lines for a screen of this size.
   std::vector<Line> screen(const TerminalSize& size) const;
@@ -271,6 +268,8 @@ void Watch::count(const net::Status& status, const net::Status& before, Buckets&
 bool Watch::add(std::vector<NodeAnswer> answers, Time asked_at) {
   news_.clear();
   previous_ = std::exchange(answers_, std::move(answers));
+  // Measure the interval from when the nodes were asked, so that a slow answer does not distort
+  // rates such as increments per second.
   elapsed_ = asked_at - std::exchange(asked_at_, asked_at);
   const net::Status* leader = find_leader(answers_);
   const net::Status* leader_before = find_leader(previous_);
@@ -452,6 +451,8 @@ int watch_command(const ClusterFlags& flags, Cluster cluster) {
       const bool has_new_members = watch.add(std::move(answers), asked_at);
       if (has_new_members) cluster = with_new_members(std::move(cluster));
       if (!on_screen) {
+        // In a file or a pipe, print one line for each event, such as an election, and one summary
+        // line per second.
         for (const std::string& event : watch.news()) fmt::print("{}\n", event);
         fmt::print("{}\n", watch.summary());
       }

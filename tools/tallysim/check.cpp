@@ -129,9 +129,6 @@ class Progress {
 };
 
 // Reads a history from a file descriptor, and parses it while it arrives, in blocks of whole lines.
-//
-// The whole text is also kept in memory. If the history turns out to be invalid, it is parsed again
-// from the beginning, so that the error message can give the number of the bad line.
 class HistoryInput {
  public:
   HistoryInput(int descriptor, std::string name, uint64_t input_bytes)
@@ -205,6 +202,8 @@ class HistoryInput {
   const int descriptor_;
   const std::string name_;
   const uint64_t input_bytes_;
+  // All input so far. It is kept so that blame() can parse an invalid history again from the
+  // beginning, to find the number of the bad line.
   std::string text_;
   size_t parsed_bytes_ = 0;  // the parsed part of text_, which ends with a complete line
   History block_;            // the operations of one block; kept here only to reuse its memory

@@ -1,9 +1,6 @@
-// CrashReports catches crashes of the code under test, and reports them as failures of the
-// simulated run.
-//
-// It is needed for systems other than Tally. Their code runs inside the simulator's process, so a
-// crash would otherwise end the simulator before it could write an explanation or a diagram of the
-// run.
+// CrashReports catches crashes of a system other than Tally, and reports them as failures of the
+// simulated run. That system runs inside the simulator's process, so a crash would otherwise end
+// the simulator before it could explain the run.
 #pragma once
 
 namespace tally::tools {

@@ -81,9 +81,8 @@ std::string output_of(const std::vector<std::string>& arguments, std::string& ou
                      WIFEXITED(status) ? fmt::format("exit code {}", code) : "a signal");
 }
 
-// Executes `program run`, and returns the hashes that it prints. Each hash covers everything that
-// has happened in the simulation so far. `first` and `last` are event numbers. The program prints a
-// hash after every event in this range, and only occasionally outside it.
+// Executes `program run`, and returns the hashes that it prints: one after every event from number
+// `first` to number `last`, and occasional ones outside this range.
 Trail trail_of(const std::string& program, const DivergeOptions& options, uint64_t first,
                uint64_t last) {
   std::vector<std::string> arguments = {std::filesystem::absolute(program).string(), "run"};

@@ -35,9 +35,8 @@ std::string prepare(const RunOptions& options, Loaded& loaded, sim::RunSpec& spe
   return spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
 }
 
-// Looks in `directory` for seed-N.capsule, the file in which the failed run was saved. If the file
-// exists, fills in three fields of `run`: the shell commands `replay` and `report`, and a `link` to
-// the file. The link is relative to `page`, the directory of the web page.
+// If the failed run was saved in `directory`, fills in the fields of `run` that refer to the saved
+// file. `page` is the directory of the web page.
 void add_capsule(const fs::path& directory, const fs::path& page, sim::FailedRun& run) {
   std::error_code error;
   const fs::path capsule = directory / fmt::format("seed-{}.capsule", run.seed);
@@ -45,6 +44,7 @@ void add_capsule(const fs::path& directory, const fs::path& page, sim::FailedRun
   const std::string path = shell_word(capsule.string());
   run.replay = program_name() + " replay " + path;
   run.report = fmt::format("{} report {} --out seed-{}.html", program_name(), path, run.seed);
+  // The link must be relative to the web page.
   const std::string link = fs::relative(capsule, page.empty() ? "." : page, error).string();
   for (const char c : link) {
     const bool is_plain = std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '/' ||

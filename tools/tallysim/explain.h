@@ -1,6 +1,6 @@
-// `tallysim explain` says in words which events made a simulated run fail. `tallysim report`
-// creates a web page about one run, or about the runs of many seeds. It can also export a run in a
-// format that other programs can read.
+// - `tallysim explain` says in words which events made a simulated run fail.
+// - `tallysim report` creates a web page about one run or many, or exports a run for other
+//   programs.
 #pragma once
 
 #include <string>
@@ -9,12 +9,10 @@
 
 namespace tally::tools {
 
-// Repeats a failing run, and prints the events that led to the failure. `options` selects the run
-// by a seed, a scenario, or the file in which the run was saved. A long explanation is shortened
-// unless `all` is true.
+// Repeats the run that `options` selects, and prints the events that led to its failure. A long
+// explanation is shortened unless `all` is true.
 //
-// Returns the exit code for the run's verdict: for example, 0 if the run was correct, and 1 if it
-// broke a rule. A broken rule gives 1 even in a scenario that is meant to break it.
+// Returns the exit code for the verdict. A broken rule gives 1, even if the scenario expects it.
 int explain_command(const RunOptions& options, bool all);
 
 // Repeats a run, and writes what has happened into the file `out`. `format` is "html" for a web

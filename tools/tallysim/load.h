@@ -1,6 +1,5 @@
 // Loads the run that the user has named on the command line of tallysim: a scenario, a seed or a
-// capsule. A capsule is a file with everything that is needed to repeat a failed run. This header
-// also has functions that write output files.
+// saved failing run. Also has functions that write output files.
 #pragma once
 
 #include <cstdint>

@@ -148,19 +148,17 @@ class Debugger {
     return {.body = output.bytes};
   }
 
-  // Returns the data that the web page (sim/page/play.js) needs to edit run `number`. The data is a
-  // JSON object with these fields:
+  // Returns the JSON object that the web page (sim/page/play.js) needs to edit run `number`:
   // - run: `number`.
-  // - before: the number of the run that this run is an edited copy of, or null.
+  // - before: the number of the run from which the user has made this one, or null.
   // - tour: true if the page should offer its tutorial for beginners.
   // - scenario: the run as a Scenario message, without its faults.
-  // - faults: the run's faults, and those that the user has switched off. Each is an array:
-  //   [is switched on, description, Fault message].
+  // - faults: one array [is_on, description, Fault message] for each fault.
   std::string controls_json(size_t number) const {
-    // Collect the faults of this run and of its earlier versions, as a map from id to (is switched
-    // on, fault). If only an earlier version has a fault, the user has removed that fault since.
-    // The web page still lists it, as switched off.
+    // Maps the id of each fault to a pair: whether the fault is switched on, and the fault itself.
     std::map<int64_t, std::pair<bool, const sim::Fault*>> faults;
+    // Each edit by the user creates a new run. Go back through the runs before those edits too, so
+    // that the page can list the faults that the user has removed, as switched off.
     for (std::optional<size_t> run = number; run; run = runs_[*run].before) {
       for (const sim::Fault& fault : runs_[*run].spec.plan) {
         faults.try_emplace(fault.id(), run == number, &fault);
@@ -205,17 +203,15 @@ class Debugger {
     return json(200, fmt::format(R"({{"run":{}}})", runs_.size() - 1));
   }
 
-  // Estimates how likely run `number` is to fail. `body` is the browser's JSON request, with the
-  // fields `at_us` and `first`. The run is repeated many times, each time with new random numbers
-  // from the simulated time `at_us` on. After kOddsTime of real time, returns the number of
-  // repetitions, and how many of them failed like the original.
-  //
-  // The browser can ask again to improve the estimate. It then sets `first` to the number of
-  // repetitions so far, so that no seed is used twice.
+  // Estimates how likely run `number` is to fail, by repeating it with new random numbers for
+  // kOddsTime of real time. Returns how many repetitions there were, and how many failed like the
+  // original. `body` is the browser's JSON request.
   WebAnswer odds(size_t number, const std::string& body) const {
     simdjson::dom::parser parser;
     simdjson::dom::element wanted;
+    // The repetitions use new random numbers starting at this simulated time.
     int64_t at_us = 0;
+    // The number of repetitions so far. The browser can ask again to improve the estimate.
     uint64_t first = 0;
     if (parser.parse(body).get(wanted) || wanted["at_us"].get(at_us) ||
         wanted["first"].get(first)) {

@@ -120,15 +120,14 @@ int prepare(const RunOptions& options, Loaded& loaded, RunSpec& spec) {
 
 // Records a description of each event of a replay, so that the user can be shown the first event
 // that differs from the original run.
-//
-// A saved run contains a hash for each of its first Digest::kMarkCountMax events. Later events
-// cannot be compared one by one, so they are not recorded.
 class EventTexts {
  public:
   explicit EventTexts(RunSpec& spec) : file_(open_memstream(&text_, &size_)) {
     CHECK(file_ != nullptr, "no memory for the run's events");
     spec.trail = file_;
     spec.trail_first = 1;
+    // A saved run has a hash for each event only up to this number. Later events cannot be compared
+    // one by one, so do not record them.
     spec.trail_last = sim::Digest::kMarkCountMax;
   }
   ~EventTexts() {

@@ -23,9 +23,9 @@ struct RunOptions {
   std::string history;       // if not empty, write the history of client operations to this file
   std::string emit_plan;     // if not empty, write a scenario with all random choices to this file
   // If true, the run regularly prints a hash of everything that has happened so far. Comparing
-  // these hashes shows where two runs begin to differ. For a closer look, a hash is printed after
-  // every event whose number is in the range [trail_first, trail_last].
+  // these hashes shows where two runs begin to differ.
   bool trail = false;
+  // With `trail`, a hash is printed after every event whose number is in this inclusive range.
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
   bool json = false;
@@ -47,13 +47,11 @@ int run_here(const sim::RunSpec& spec, const Finish& finish);
 
 int run_command(const RunOptions& options);
 
-// Repeats a run. `what` is a seed, a scenario, or a file with a saved failing run. For a seed or a
-// scenario, returns the same exit code as `tallysim run`. For a saved run, returns one of these
-// (see sim::ReplayOutcome):
+// Repeats a run. If `what` is a seed or a scenario, this is the same as `tallysim run`. If it is a
+// file with a saved failing run, the exit code is (see sim::ReplayOutcome):
 // - 0: The run no longer fails.
 // - 1: The run fails in the same way as before.
-// - 4: The run differs so much from the original that it does not show whether the bug still
-//   exists.
+// - 4: The run differs too much from the original to show whether the bug still exists.
 int replay_command(const std::string& what, RunOptions options);
 
 }  // namespace tally::tools

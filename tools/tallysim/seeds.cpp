@@ -48,9 +48,8 @@ std::string seeds_of_commit(std::string_view text, size_t plus, SeedRange& range
     return fmt::format(
         "--seeds {}: give ID+COUNT with a commit's 7 to 40 hexadecimal digits, or `commit`", text);
   }
-  // Compute the first seed from a hash of the commit ID, so that different commits almost never
-  // share seeds. The shifts keep the first seed below 2^52. That is half of kSeedMax, so there is
-  // enough room for the `count` seeds that follow.
+  // Hash the commit ID, so that different commits almost never share seeds. The shifts keep the
+  // result below half of kSeedMax, which leaves room for the seeds that follow.
   range.first = (XXH3_64bits(id.data(), kIdDigits) >> 24) << 12;
   range.last = range.first + count - 1;
   return {};
@@ -89,10 +88,9 @@ std::string read_slurm(SlurmTask& task, bool& is_set) {
   return {};
 }
 
-// Slurm can run many copies (tasks) of this program, and each should simulate its own part of the
-// seeds. This function sets `index` to the number of this task's part, starting at 1.
-//
-// `count` is the total number of parts. Pass 0 to have it set to the number of tasks.
+// Finds out which part of the seeds this Slurm task (one of many copies of this program) must run.
+// Sets `index` to that part, counting from 1. If `count`, the number of parts, is 0, sets it to the
+// number of tasks.
 std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& count) {
   // If the user has given the number of parts, task N runs part N. This lets the user rerun a
   // single task. Slurm's own count would be wrong then, because it would be 1.
@@ -120,9 +118,8 @@ std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& cou
   return {};
 }
 
-// Finds out which part of the seeds this job must run (`index`), and how many parts there are
-// (`count`). Reads the environment variables that Slurm or Kubernetes has set for the job. Returns
-// an empty string on success, and otherwise an error message.
+// Finds out from the environment of a Slurm or Kubernetes job which part of the seeds it must run:
+// part `index` of `count`. Returns an empty string on success, and otherwise an error message.
 std::string shard_of_job(uint64_t& index, uint64_t& count) {
   bool is_set = false;
   SlurmTask task;

@@ -1,6 +1,5 @@
-// Determines which seeds `tallysim sweep` simulates. The user can give a range of seeds, or ask for
-// seeds that are derived from the id of a git commit. If the seeds are divided among several jobs,
-// such as CI jobs, this code also selects the share of the current job.
+// Determines which seeds `tallysim sweep` simulates. If the seeds are divided among several jobs,
+// such as CI jobs, also selects the share of the current job.
 #pragma once
 
 #include <cstdint>
@@ -13,12 +12,11 @@ struct SeedRange {
   uint64_t last = 0;  // the range includes this seed
 };
 
-// Parses the range of seeds to simulate. `text` has one of two forms:
+// Parses the range of seeds to simulate. `text` has one of these forms:
 // - "A..B": the seeds from A to B.
-// - "ID+COUNT", such as "3fa9c1e+1000": COUNT consecutive seeds. ID is a git commit id of 7 to 40
-//   hexadecimal digits. Its first 7 digits are hashed to get the first seed, so each commit tests
-//   different seeds. The word `commit` stands for the ID of the commit from which this program was
-//   built.
+// - "ID+COUNT", such as "3fa9c1e+1000": COUNT seeds that are derived from a git commit id of 7 to
+//   40 hexadecimal digits, so that each commit tests different seeds.
+// - "commit+COUNT": the same, for the commit from which this program was built.
 //
 // Returns an empty string on success, and otherwise an error message.
 std::string parse_seeds(const std::string& text, SeedRange& range);

@@ -25,8 +25,7 @@ struct ShrinkOptions {
 // - 0: The scenario file was written.
 // - 2: The command line is wrong.
 // - 3: The scenario file cannot be written.
-// - 4: There is no failure to shrink, because the run does not fail. This code is also used if
-//   `options.source` contains a saved failure, but the run now fails in a different way.
+// - 4: The run does not fail, or a saved run now fails in a different way.
 int shrink_command(const ShrinkOptions& options);
 
 }  // namespace tally::tools

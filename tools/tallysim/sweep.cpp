@@ -370,9 +370,9 @@ class Sweep {
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
     if (system == nullptr) return;
     std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // Common Raft events, such as elections, should still be reported as untested if they never
-    // occurred. So add them with a count of 0, but only if the simulator can observe them in this
-    // system. If it has observed a commit, it can observe the other events too.
+    // Put back the common Raft events, such as elections, so that missing ones are reported as
+    // untested. Do this only if a commit was seen, which shows that the simulator can observe such
+    // events in this system.
     if (counts.contains("committed")) {
       for (const NoteKind note : sim::kGeneralNotes) {
         counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);

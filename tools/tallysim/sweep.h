@@ -24,9 +24,8 @@ struct SweepOptions {
   std::string shard;  // the part of a divided sweep, such as "3/8"; empty if not divided
   unsigned jobs = 1;
   uint64_t wall_ns_max = 0;  // stop after this much real time; 0 means no limit
-  // The directory for the output files, or empty to write no files. Each failed run is saved there,
-  // so that it can be repeated. The results are saved there as sweep.json, even without --json. If
-  // `shard` is set, for example to "3/8", the name is sweep-3-8.json instead.
+  // The directory in which the failed runs and the results are saved, or empty to write no files.
+  // The results are saved as JSON, even without --json.
   std::string out_directory;
   bool json = false;
   bool stop_at_first = false;  // stop at the first violation

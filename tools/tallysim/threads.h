@@ -9,10 +9,10 @@
 namespace tally::tools {
 
 // Calls task(i) for every i below `count`, on up to `thread_count` threads including the calling
-// one (see sim::ForEach). If the system cannot start that many threads, fewer threads do the work.
+// one (see sim::ForEach).
 //
-// If a task throws an exception, the remaining tasks are skipped. The function waits for all
-// threads and then rethrows the first exception.
+// If a task throws, skips the remaining tasks, waits for all threads, and rethrows the first
+// exception.
 // REQUIRES: thread_count is at least 1, and `task` is thread-safe.
 void for_each_on_threads(unsigned thread_count, size_t count, const sim::Task& task);
 

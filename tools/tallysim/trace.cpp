@@ -96,6 +96,7 @@ bool TracePrinter::is_selected(sim::VirtualTime at, std::string_view who,
 void TracePrinter::print(sim::VirtualTime at, std::string_view who, std::string_view text) const {
   std::string line = sim::trace_line(at, who, text);
   if (!is_selected(at, who, line)) return;
+  // Wrap long lines, so that the columns stay readable.
   if (width_ > 0) line = wrap(line, width_, kTextColumn);
   if (has_colours_) line = who == "fault" ? "\033[1;31m" + line + "\033[0m" : colour_nodes(line);
   fmt::print(file_, "{}\n", line);

@@ -29,9 +29,8 @@ struct TraceFilter {
 
 class TracePrinter {
  public:
-  // Prints to `file`, which must outlive the printer. If it is a terminal, each node gets a colour
-  // of its own, and long lines are wrapped so that the columns stay readable. Otherwise, or if the
-  // environment variable NO_COLOR is set, the output is plain text.
+  // Prints to `file`, which must outlive the printer. On a terminal, colours the nodes and wraps
+  // long lines, unless the environment variable NO_COLOR is set.
   TracePrinter(const TraceFilter& filter, std::FILE* file);
 
   // Returns an empty string if the filter is valid, and otherwise an error message.
