@@ -44,8 +44,8 @@ class StateMachine {
  public:
   virtual ~StateMachine() = default;
 
-  // Returns what is wrong with `command`, or an empty string if it is valid. The result must not
-  // depend on the state, because the state may change before the command is applied.
+  // Returns what is wrong with `command`, or an empty string if it is valid. The result must
+  // depend only on `command`, because the state may change before the command is applied.
   virtual std::string command_error(std::string_view command) const = 0;
 
   // Returns how many records the state contains, for example how many counters. Nodes use this

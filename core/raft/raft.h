@@ -564,7 +564,7 @@ class Raft {
   LogTime log_time_now() const;
   // Returns the highest value, such as a log index, that a quorum has reached. `own` is the
   // leader's value, and get(progress) returns a follower's value.
-  // REQUIRES: `least` is the lowest possible value, such as the index 0.
+  // REQUIRES: `least`, used for a follower with a damaged log, is too low to help form a quorum.
   template <class Value, class Get>
   Value quorum_value(Value own, Value least, Get get) const;
 

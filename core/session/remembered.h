@@ -32,8 +32,10 @@ struct Remembered {
   // executed any more, and the client can rely on the answer.
   void execute(LogTime now, std::string_view command, LogIndex index, StateMachine& machine);
 
-  // Answers a repeated request: copies the stored answer to `out`, and marks it as a duplicate. If
-  // `command` is neither empty nor the same as the first time, it is rejected with kOtherCommand.
+  // Answers a repeated request: copies the stored answer to `out`, and marks it as a duplicate.
+  //
+  // If `command` is neither empty nor the same as the first time, it is rejected with
+  // kOtherCommand, unless the stored answer is kNeverApplied.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

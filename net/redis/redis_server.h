@@ -205,7 +205,8 @@ class RedisServer final : public FrontEnd {
     bool bundle_sent = false;  // `bundle` was sent to the node and is not answered yet
     bool bundle_closed = false;  // no further command may be added to `bundle`
     // True if the client has sent WATCH, which Tally does not support. The client may send its
-    // transaction before it sees the error, so EXEC must fail, too.
+    // transaction before it sees the error, so EXEC must fail, too. EXEC, DISCARD and UNWATCH
+    // reset the flag.
     //
     // Failing MULTI would not help: the commands after it would run outside any transaction.
     bool relies_on_watch = false;

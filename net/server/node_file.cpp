@@ -315,7 +315,7 @@ std::string NodeFile::prove_batch(uint64_t batch) const {
 }
 
 bool NodeFile::is_proven(uint64_t batch, std::string_view proof) const {
-  // If the key was created at this start, the peers may have nothing signed with it yet. Until the
+  // If the loaded file had no key, the peers may have nothing signed with the new one. Until the
   // next restart, believe any number that is not absurdly high.
   if (!new_key_.empty()) return batch <= content_.batch() + kUnprovenBatchesMax;
   return proof.size() == kProofBytes &&

@@ -141,7 +141,7 @@ class NodeFile {
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
   // Remembers the id of a peer's data directory at the first meeting, to detect later if the peer
   // has lost its data. Call this after accepting the peer's handshake. Returns an empty string on
-  // success, and otherwise an error message.
+  // success, and otherwise an error message. Does nothing if `peer_was_added`.
   std::string remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);
 
   // Makes this node, `self`, the only member of its group, for `tallyctl unsafe-recover`. From now

@@ -34,7 +34,7 @@ namespace tally::sim::checker {
 // A jump in the counter's value that no successful operation has caused. If one read returns 5 and
 // the next returns 8, unanswered increments must have added the missing 3.
 //
-// All values here are heights: unsigned numbers that rise even if the counter falls (see
+// `from`, `low` and `high` are heights: unsigned numbers that rise even if the counter falls (see
 // MonotoneSolver::height()).
 struct Stage {
   // The counter's value before the jump, which is the result of the previous successful operation.

@@ -72,8 +72,8 @@ struct Pass {
   // change of the counter. For a change from 5 to 8, for example, +3 is one combination, and +1
   // with +2 is another.
   size_t choice_max;
-  // The search takes its deltas from only this many of the most recent increments. This saves time
-  // and is usually enough, because most increments take effect soon after they are invoked.
+  // All deltas of a sum but the last come from only this many of the most recent increments. This
+  // saves time and is usually enough, because most increments take effect soon after invocation.
   size_t recent_max;
   // How many times the search may backtrack in this pass. If that is not enough, the search starts
   // over with the next pass, which has higher limits.

@@ -112,8 +112,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // content of the disk with this copy, as if somebody had restored an old backup.
   void copy_disk() { copy_ = disk_.copy(); }
   // Returns true if the disk was damaged and the node has not recovered yet. To recover, the node
-  // must restart and finish any repair of its log. It must also regain any lost log entries and,
-  // after a disk replacement, become a voter again.
+  // must restart and finish any repair of its log. After a lost write, its log must regain its
+  // old length. After a disk replacement, the node must become a voter again.
   bool is_damaged() const { return damage_shows_at_ != 0; }
   // Returns true if this host has got a new, empty disk (the fault NEW_DISK), and its node is not a
   // voter again yet. Such a node does not count towards a quorum.
