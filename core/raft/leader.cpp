@@ -149,7 +149,7 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
     return "the leader has just changed, or is about to change: try again in a moment";
   }
   size_t voter_count = 0;
-  std::vector<uint64_t> silent;
+  std::vector<uint64_t> silent;  // includes damaged voters, because their answers do not count
   size_t doubtful_count = 0;  // voters that may be down, although they do not count as silent yet
   for (const Member& member : next) {
     const Member* now = members().find(member.id);
@@ -169,7 +169,7 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
           "caught up",
           member.id.value());
     }
-    if (is_silent(*progress)) {
+    if (is_silent(*progress) || progress->repair != 0) {
       silent.push_back(member.id.value());
     } else if (!progress->has_answered) {
       ++doubtful_count;
@@ -191,7 +191,7 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
   }
   return fmt::format(
       "the group could not go on after this change, because it would have {} voters, and {} of "
-      "them do not answer: node {}",
+      "them do not answer or are damaged: node {}",
       voter_count, silent.size(), fmt::join(silent, ", node "));
 }
 

@@ -352,6 +352,9 @@ Params draw_params(uint64_t seed) {
   // - An administrator replaces a node whose data is lost.
   auto& faults = *params.mutable_faults();
   if (params.spares() > 0) {
+    // A change of the members, followed by a damaged disk, can stop a group for good. So let the
+    // clients get some answers before the faults begin.
+    faults.set_calm_start_ms(15 * election_ms);
     faults.set_change_members(swarm.one_of("faults.change_members", {2, 8}));
     if (params.nodes() >= traits_of(NEW_DISK).nodes_min) {
       faults.set_new_disk(swarm.one_of("faults.new_disk", {0, 1, 4}));

@@ -273,7 +273,7 @@ TEST_F(RaftMembers, AChangeThatWouldStopTheGroupIsRefused) {
   group.run(2s);
   EXPECT_EQ(group.change_members(1, members_of({1, 3})),
             "the group could not go on after this change, because it would have 2 voters, and 1 of "
-            "them do not answer: node 3");
+            "them do not answer or are damaged: node 3");
   change({1, 2});
   EXPECT_EQ(members(2), Members(members_of({1, 2})));
 }
