@@ -85,8 +85,8 @@ class Bytes {
   // Short-lived Bytes objects are packed together into memory blocks of this many bytes. The blocks
   // are small, because a block cannot be freed while even one of its objects is in use.
   static constexpr uint32_t kPassingSharedBytes = 1 << 10;
-  // A short-lived Bytes object of up to this many bytes is packed into a memory block together with
-  // others. A larger object gets a block of its own.
+  // Bytes::passing() packs a value of up to this many bytes into a memory block together with other
+  // values, which saves an allocation. A larger value gets a block of its own.
   static constexpr uint32_t kPassingSmall = 256;
   // A memory block in which small values are stored one after the other, so that they need no
   // allocation of their own. The next value goes at the offset `used`.

@@ -30,7 +30,8 @@ class MapCapture {
   // old value is saved. Pass the current value, or null if the element does not exist.
   void keep(KeyView key, const Value* value) {
     is_next_known_ = false;
-    // No copy is needed if read() has already passed this key, or if a copy exists already.
+    // read() needs each element's original value only once. So there is nothing to save if read()
+    // has already returned this element, or if an earlier change has saved its original value.
     const bool was_read = last_ && key <= KeyView(*last_);
     if (was_read || before_.find(key) != before_.end()) return;
     before_.emplace(key, value == nullptr ? std::nullopt : std::optional<Value>(*value));
@@ -53,7 +54,8 @@ class MapCapture {
     }
     if (has_next && KeyView(next_->first) == KeyView(copy->first)) ++next_;
     last_ = Key(KeyView(copy->first));
-    // An empty copy stands for an element that was added later, so only step over it.
+    // read() returns only elements that existed when this MapCapture was created. For an element
+    // that was added since then, the saved value is nullopt, so skip it.
     if (copy->second) use(KeyView(copy->first), *copy->second);
     before_.erase(copy);
     return true;

@@ -52,11 +52,11 @@ class StateMachine {
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state
   // machine that does not override this function has no such limit.
   virtual uint64_t record_count() const { return 0; }
-  // Returns how many records `command` would add. The node uses this to check that the command fits
-  // into the remaining room, which is `enough` records.
+  // Returns how many records `command` would add. The node refuses the command if the result
+  // exceeds `enough`, the number of records for which it still has room.
   //
-  // To save work, the result may be too high, as long as it does not exceed `enough`. It must never
-  // be too low.
+  // To save work, you may return an overestimate if it is at most `enough`. Otherwise, return the
+  // exact count. Never return too little.
   // REQUIRES: command_error(command) is empty.
   virtual uint64_t added_record_count(std::string_view command, uint64_t enough) const {
     static_cast<void>(command), static_cast<void>(enough);

@@ -79,7 +79,8 @@ class LogRecovery {
     // a crash has interrupted cannot produce such records, so the file must have been damaged.
     kWrong,
   };
-  // A batch header's statement that the log had already been synced up to `proven`.
+  // Each write to the log begins with a header that says how far the log had already been synced.
+  // This struct holds that position (`proven`), as read from one header.
   struct Claim {
     LogPosition proven;
     // Where the header was found. Used only in error messages.
@@ -141,8 +142,9 @@ class LogRecovery {
   LogPosition end_;
   // The newest entry that has been replayed.
   EntryMark last_;
-  // How far the log was synced, according to the batch headers found after its valid part. If the
-  // valid part ends before this position, the log is damaged.
+  // Each write's header records how far the log had been synced. Intact headers may follow the
+  // point where the log becomes unreadable, and this is the highest position that they record. If
+  // it lies beyond that point, synced data was damaged.
   Claim claim_;
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
@@ -296,8 +298,8 @@ std::string LogRecovery::index_before(uint64_t segment) {
     if (files_[i].number < segment) chain_.push_back(i);
     if (files_[i].number > segment && next == nullptr) next = &files_[i];
   }
-  // The damage was found before any entries were read, so replay the earlier segments now to find
-  // the index.
+  // The damage was found while checking the files' headers, before any entry was read. To learn at
+  // which log index the damaged segment begins, read the segments before it now.
   for (size_t i = 0; i < chain_.size() && replay_segment(i);) ++i;
   if (!chain_.empty() || segment == 1) {
     return fmt::format("at index {}", last_.index.value() + 1);
@@ -676,7 +678,9 @@ bool LogRecovery::judge_rest(LogTail& tail) {
       collect_claims(file, from);
       cut(file, from, rest_bytes);
     } else if (file.number == end_.segment) {
-      // An unfinished write is never overwritten. This file has none, so the log can continue here.
+      // Only zeros follow the end of the log in this file, so new entries can be appended here. If
+      // a crash had left an unfinished write, the log would continue in a new file, to avoid
+      // overwriting it.
       tail.capacity = file.size;
     } else if (i + 1 == files_.size() && file.size == segment_bytes_) {
       tail.has_spare = true;

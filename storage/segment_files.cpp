@@ -12,7 +12,8 @@ namespace {
 
 // Returns how many bytes to write at a time when a new segment file is filled with zeros.
 constexpr uint64_t fill_chunk_bytes(uint64_t segment_bytes) {
-  // Keep the writes small, because a sync of the log may have to wait for one of them.
+  // The zeros are written while the log is in use on the same disk, so a sync of the log may have
+  // to wait behind them. Writing only a little at a time keeps that wait short.
   constexpr uint64_t kMost = uint64_t{128} << 10;
   return std::min(kMost, segment_bytes / 4);
 }
@@ -33,9 +34,9 @@ void SegmentFiles::start(const LogTail& tail) {
 // ---- Adding segments
 
 uint64_t SegmentFiles::add(const LogPosition& log_end, LogIndex last_before) {
-  // Give the new segment the next free number. A large write can add several segments, and their
-  // files are prepared only later. So the log's last segment (log_end.segment) may have a higher
-  // number than the newest file (last_number_).
+  // The new segment needs a number above both the newest file (last_number_) and the log's last
+  // segment (log_end.segment). The latter can be higher, because a large write adds segments before
+  // their files exist.
   const uint64_t number = std::max(last_number_, log_end.segment) + 1;
   begun_.push_back({number, last_before});
   return number;

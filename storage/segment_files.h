@@ -119,8 +119,9 @@ class SegmentFiles {
 
   uint64_t open_number_ = 0;
   std::string open_name_;
-  // The offset at which writing resumed in the current file after a restart, or 0 once the log has
-  // moved to a new file.
+  // The offset at which this process began to write in the current file. It is 0 unless the file
+  // was already in use before a restart. The less room was left, the faster the next file must be
+  // prepared.
   uint64_t resumed_at_ = 0;
   // The number of the log's newest segment file. The spare segment, which is prepared in advance
   // and not in use yet, has the number last_number_ + 1.

@@ -368,8 +368,9 @@ void SnapshotStore::on_read(DiskToken token, DiskStatus status) {
   CHECK(found != reads_.end());
   RecordView record;
   size_t consumed = 0;
-  // Compare the hash, which is stored in `term`, to detect data from another snapshot. A valid
-  // checksum is not enough, because a disk can write a sector to the wrong file.
+  // A disk can write a sector to the wrong file, so a record with a valid checksum may belong to
+  // another snapshot. To detect this, compare the piece's hash with the expected one. Snapshot
+  // records reuse the field `term` for this hash.
   const bool whole = status == DiskStatus::kOk &&
                      read_record(found->bytes, record, consumed) == RecordStatus::kOk &&
                      record.type == RecordType::kPiece && record.index == found->piece &&

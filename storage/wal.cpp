@@ -83,8 +83,9 @@ void Wal::encode(const StorageWrite& write) {
 size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   const bool with_hard_state = first == 0 && write.hard_state.has_value();
   const size_t entry_count = write.entries.size() - first;
-  // Only the writes that an election needs may use the reserve: a batch without entries, such as a
-  // new term and vote, or a batch whose only entry is a no-op.
+  // Some space at the end of each log file is reserved, so that elections work even on a full disk.
+  // Only an election's writes may use it: those without entries (a new term and vote), or with just
+  // a no-op entry.
   const bool may_use_reserve =
       entry_count == 0 || (entry_count == 1 && write.entries[first].type == EntryType::kNoop);
   const uint64_t reserved = may_use_reserve ? 0 : segment_reserve_bytes(config_.segment_bytes);
@@ -150,8 +151,9 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
 // Decides whether the log must be emptied before `write` is stored, because a snapshot has replaced
 // the log. If so, returns the entry after which the new log begins. Otherwise, returns nullopt.
 std::optional<EntryMark> Wal::reset_of(const StorageWrite& write) {
-  // The caller sets write.reset when a snapshot has arrived from the leader. reset_owed_ is set at
-  // startup, if the log on disk lacks the last entry that the stored snapshot covers.
+  // A snapshot replaces the whole log in two cases: it has just arrived from the leader
+  // (write.reset), or the node found at startup that its log does not contain the snapshot's last
+  // entry (reset_owed_).
   const std::optional<EntryMark> reset = write.reset ? write.reset : reset_owed_;
   reset_owed_.reset();
   return reset;

@@ -214,7 +214,8 @@ class Page(DebuggerTest):
         # each step finds its event.
         for story in range(self.browser.evaluate("STORIES.length")):
             scenario = self.browser.evaluate(f"STORIES[{story}].scenario")
-            # One tour asks the user to disconnect the leader, so add a partition to its run.
+            # A guided tour (an item of STORIES) may ask the user to disconnect the leader. Do this
+            # for the user, by adding a network partition to the tour's scenario.
             if self.browser.evaluate(f"STORIES[{story}].steps.some((step) => step.task)"):
                 scenario["fault"] = [{"kind": "PARTITION", "trigger": {"at_ms": 600},
                                       "duration_ms": 700, "target": [{"node": 1}]}]

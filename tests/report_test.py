@@ -506,7 +506,8 @@ class Page(unittest.TestCase):
         proposed = f"textIn(row, 2).endsWith('proposes entry {index}')"
         self.browser.evaluate(f"goTo(run.lines.find((row) => {proposed})[0])")
         self.assertTrue(self.browser.text("#logs tr:last-child").endswith(f"{index} 1 {command}"))
-        # Only the leader has the entry, and has not synced it yet.
+        # The newest log entry has just been proposed. So the table must show it on a single node,
+        # the leader, as written but not yet synced.
         marks = "[...document.querySelectorAll('#logs tr:last-child i')].map((mark) => mark.title)"
         self.assertRegex(" ".join(self.browser.evaluate(marks)), r"^n\d: written$")
 

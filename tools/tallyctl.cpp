@@ -227,9 +227,8 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
   const bool applied = done.outcome == Outcome::kOk;
   // True if the cluster does not know the key.
   const bool absent = done.reason == Reason::kNeverApplied;
-  // The cluster forgets old keys, so an unknown key proves "never applied" only if the key is
-  // recent. Keys that tallyctl has generated are recent here, because is_expired_own_key() has
-  // already filtered out the old ones.
+  // If the cluster does not know the idempotency key, either the increment was never applied, or
+  // the key has expired. Only for keys that tallyctl generated has the caller ruled out expiry.
   const bool never = absent && key.starts_with(kOwnKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;

@@ -259,7 +259,8 @@ class Proxy {
         if (may_refuse && link.listener != nullptr && refuses(link.target)) link.listener.reset();
       }
       for (auto& [name, link] : links_) {
-        // Check only the ports that the proxy has closed because their target node was down.
+        // Skip ports that are still open. The proxy closes a port while its target node is down,
+        // and this loop reopens such ports.
         if (link.listener != nullptr) continue;
         // Reopen the port if the target is back, or if the current mode forwards no data to the
         // target anyway. If another program is using the port, listen() fails, and the next check

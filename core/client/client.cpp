@@ -100,8 +100,8 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
         on_rejection(now, request, response);
         break;
       }
-      // Ignore a failure that answers an earlier attempt. The client stopped waiting for that
-      // attempt, and at that time already recorded whether it may have been applied.
+      // Ignore a late failure response to an attempt that the client no longer waits for. The
+      // client noted whether that attempt may have been applied when it stopped waiting.
       if (!newest) return;
       if (!request.operation) table_full_ = false;
       if (response.outcome == Outcome::kUnknown) request.maybe_applied = true;
@@ -133,20 +133,18 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
 // Returns true if the client should give up the request instead of repeating it. `response` is the
 // answer to the newest attempt, with the outcome kNotApplied or kUnknown.
 bool Client::is_last_attempt(const Request& request, const ClientResponse& response) const {
-  // Give up if the state machine's reply was too long to be sent, which the node reports as
-  // kUnknown with kBadRequest. Another attempt would fail in the same way.
+  // Never retry if the command was executed, but its reply was too long to send: it would be too
+  // long again. The node reports this case as kUnknown with kBadRequest.
   if (response.outcome == Outcome::kUnknown && response.reason == Reason::kBadRequest) return true;
   const bool keys_full = response.reason == Reason::kKeysFull;
-  // If the command has certainly not been applied, give up in only two cases:
-  // - ClientConfig::retry is off.
-  // - The cluster has no room to store the request's idempotency key. This can last for days, so
-  //   retrying would not help.
+  // No attempt was applied, so a retry is safe. Still, do not retry if retries are turned off, or
+  // if the cluster's table of idempotency keys is full, which can last for days.
   if (!request.maybe_applied) return !config_.retry || keys_full;
-  // An earlier attempt may have been applied, so give up only if kKeysFull proves otherwise. An
-  // applied attempt would have stored the key, and the key would then need no more room.
+  // The command may have been applied, so keep retrying. But stop if the cluster has no room for
+  // its idempotency key: the key is then not stored, so the command was never applied.
   //
-  // A follower may be out of date, so trust only a refusal that went through the log and has an
-  // index.
+  // Trust this refusal only if it has a log index. Otherwise, it comes from a follower, whose table
+  // of keys may be out of date.
   return keys_full && response.index != LogIndex(0);
 }
 
@@ -375,8 +373,8 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
   if (request.sequence == first_outstanding_) first_outstanding_ = 0;
   const bool answered = outcome == Outcome::kOk || outcome == Outcome::kRejected;
   if (answered && (!request.operation || request.sequence != 0)) {
-    // Use the time of the first attempt. The nodes received the request later, so the session never
-    // looks less idle to this client than it does to them.
+    // The client must close an idle session before the nodes let it expire. To be safe, count the
+    // idle time from the first attempt, because the nodes cannot have started counting earlier.
     session_used_at_ = std::max(session_used_at_, *request.first_sent_at);
   }
   if (!request.operation) {

@@ -60,7 +60,8 @@ uint64_t Counters::added_record_count(std::string_view command, uint64_t enough)
   // Each operation takes at least this many bytes, and creates at most one counter. So the
   // command's size gives an upper bound on the number of new counters.
   constexpr size_t kOperationBytesMin = 4;
-  // There is room for `enough` new counters. If the upper bound fits, skip the slower exact count.
+  // An exact count is slow. The caller only checks that at most `enough` counters are added, so an
+  // overestimate from the command's size will do if it is within that limit.
   if (command.size() / kOperationBytesMin <= enough) return command.size() / kOperationBytesMin;
   uint64_t count = 0;
   Increment increment;

@@ -27,8 +27,9 @@ struct Increment {
   // The increment is refused if the new value would be below `lower` or above `upper`.
   std::optional<int64_t> lower = {};
   std::optional<int64_t> upper = {};
-  // True: the answer includes CounterAnswer::name_hash. If a client later asks for the answer again
-  // under the wrong request number, the hash reveals that it is about another counter.
+  // If true, the answer includes a hash of the counter's name. A client that later looks up the
+  // stored answer by its sequence number can then detect that it got another counter's answer by
+  // mistake.
   bool wants_name_hash = false;
 };
 

@@ -37,8 +37,8 @@ void LogWriter::persist(Output& output, Time now) {
   }
   if (!output.persist.empty()) owed_.merge(output.persist);
   owed_number_ = output.persist_number;
-  // Start a write only if no other is under way, and there is data to write or a seal is due. A
-  // seal is an empty write (see seal_due_at()).
+  // Only one write may run at a time. With no data to write, wait until seal_due_at(). Then make an
+  // empty write, which proves after a restart that the previous write was completed.
   if (is_writing() || (owed_.empty() && now < seal_due_at())) return;
   const Log& log = node_.raft->log();
   write_.hard_state.reset();

@@ -75,8 +75,9 @@ class LogWriter {
   // Raft numbers its write requests. All requests up to and including this number are on disk.
   uint64_t durable_number_ = 0;
   std::deque<SendAfter> send_after_;
-  // True if the newest write contained data. If the log then stays idle, it needs a seal (see
-  // seal_due_at()).
+  // True if no other write has followed the last write of data. If the log stays idle, the node
+  // adds an empty write (a "seal"), which proves after a restart that the data was completely
+  // written.
   bool seal_owed_ = false;
   // The time at which the last write became durable. The log has been idle since then.
   Time idle_since_;

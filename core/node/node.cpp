@@ -184,8 +184,8 @@ bool Node::can_apply_entries(const Envelope& envelope) {
   if (append == nullptr) return true;
   for (const Entry& entry : append->entries) {
     if (parts_.state.entry_error(entry).empty()) continue;
-    // A node must not skip a committed entry, so committing this one would force every node to
-    // stop.
+    // This node cannot apply the entry, so drop the whole message. If the entry were committed, the
+    // nodes could neither apply it nor skip it, and would all have to stop.
     parts_.note(NoteKind::impossible_entry, node_of(envelope.from), entry.index.value());
     return false;
   }

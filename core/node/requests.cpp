@@ -61,14 +61,15 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       return;
     }
   }
-  // If the table of idempotency keys is full, a follower refuses the request itself, so the client
-  // knows that it was not applied. A forwarded request could arrive twice, and the leader might
-  // refuse one copy but apply the other.
+  // If the table of idempotency keys is full, a follower refuses the request instead of forwarding
+  // it. The leader's refusal would leave the client unsure, because the network may duplicate a
+  // forwarded request, and the other copy may be applied.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
-    // Old keys expire only when a log entry is applied, so an idle cluster's table would stay full.
-    // Make the leader append a harmless entry, by closing a session that does not exist.
+    // Expired idempotency keys are removed only when a log entry is applied, so an idle cluster
+    // would never regain room for keys. To get a harmless log entry, ask the leader to close a
+    // nonexistent session.
     if (node_.raft->leader() != kNoNode) {
       node_.send(endpoint_of(node_.raft->leader()),
                  ClientRequest{.forwarded = true, .operation = CloseSessionRequest{}});
@@ -179,8 +180,8 @@ void Requests::ask_for_read_index() {
   ClientRequest question;
   question.request_id = context;
   question.forwarded = true;
-  // Sending the term makes this promise, and 0 makes none. The promise helps the leader to rule out
-  // that a newer leader was elected.
+  // By sending its term, this follower promises that it has not voted in a later term. This helps
+  // the leader to confirm that it still leads. Term 0 promises nothing.
   question.operation = ReadIndexRequest{promises ? raft.term() : Term(0)};
   node_.send(endpoint_of(raft.leader()), std::move(question));
 }
@@ -236,9 +237,9 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   }
   ClientResponse relayed = response;
   relayed.request_id = forward->request_id;
-  // The network can deliver a forwarded request twice, so some refusals leave the outcome unknown.
-  // For example, the leader executes the first copy, the session expires, and the leader refuses
-  // the second copy.
+  // The network may have delivered the forwarded request twice, and the leader may have executed
+  // one copy but refused the other. If this refusal could be such a case, tell the client that the
+  // outcome is unknown.
   const bool of_this_copy =
       relayed.outcome == Outcome::kNotApplied ||
       (relayed.outcome == Outcome::kRejected && refuses_one_copy(relayed.reason));
@@ -445,7 +446,8 @@ void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
 bool Requests::includes(const Token& token) const {
   const Term term = term_of(token.index);
   return token.index <= node_.state.applied_index() &&
-         // Skip the term check if the entry is no longer in the log, or the token has no term.
+         // The terms must match only if both are known. 0 means unknown: the entry is no longer in
+         // this node's log, or the client has sent only an index.
          (term == token.term || term == Term(0) || token.term == Term(0));
 }
 

@@ -111,8 +111,8 @@ class Requests {
     // True if the leader relied on its lease for this read, instead of asking a quorum to confirm
     // that it still leads (see ClientResponse::by_lease).
     bool by_lease = false;
-    // The client's query. Empty if the client wants no data, but only the read index (see `index`
-    // above).
+    // The client's query. Empty if the sender only asks how far the log must be applied to be up to
+    // date. For example, a follower asks this before it answers reads itself.
     std::optional<QueryRequest> query;
   };
   // A command that this node has forwarded to the leader. It has two request ids: `request_id` is
@@ -171,8 +171,8 @@ class Requests {
   // the last log entry that its answer must include. It then waits until this node has applied that
   // entry.
   std::deque<WaitingRead> reads_;
-  // The `context` of all reads that arrive in the current Node::wake(), so that one request for a
-  // read index serves them all. 0: no read has arrived yet.
+  // Reads that arrive during the same Node::wake() share one request that asks the leader how far
+  // the log must be applied. This is the id of that request, or 0 if no read has arrived yet.
   uint64_t new_reads_context_ = 0;
   // When this node will next check that it is up to date, even if no client is reading (see
   // ask_for_read_index()).

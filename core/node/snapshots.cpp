@@ -227,9 +227,8 @@ void Snapshots::handle_pieces(Output& output) {
 void Snapshots::receive_piece(SnapshotRequest&& request) {
   // If the disk is full, ignore this piece of the snapshot. The leader will send it again.
   if (node_.storage.is_full()) return;
-  // Ignore this piece if the node has already committed all entries that its snapshot covers.
-  // Raft::step() has made the same check, but a newer snapshot may have been installed later in the
-  // same call.
+  // Ignore a piece of a snapshot that covers only entries that this node has already committed.
+  // Raft checked this when the piece arrived, but may have installed a newer snapshot since then.
   if (request.id.last.index <= node_.raft->commit_index()) return;
   // Ignore the piece if this node is not waiting for one: either it is still storing the previous
   // piece, or it already has them all. It asks the leader for the next piece when it is ready.

@@ -186,8 +186,8 @@ void Raft::leave_new_entries(NodeId from, AppendRequest& request) {
     return entry.index > log_.last_index() || log_.term_at(entry.index) != entry.term;
   };
   const auto takes_room = [&](const Entry& entry) {
-    // Accept a no-op entry even now: the storage reserves space for it. A new leader needs its
-    // no-op entry before it can commit or answer reads.
+    // A no-op entry fits even on a full disk, because the storage reserves space for it. Without
+    // its no-op entry, a new leader could neither commit nor answer reads.
     return is_new(entry) && entry.type != EntryType::kNoop;
   };
   const auto first = std::find_if(request.entries.begin(), request.entries.end(), takes_room);
@@ -248,12 +248,13 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
   send_durable(from, reply);
 }
 
-// Returns true if this node may acknowledge entries now. It must wait while the current term is not
-// on disk, or while the disk still holds a log that a snapshot has replaced.
+// Returns true if this node may acknowledge entries now. Its current term must be on disk first.
+// After installing the leader's snapshot, it must also wait until its old log is deleted from the
+// disk.
 bool Raft::may_acknowledge() const {
-  // Until the old log is deleted, only the snapshot file holds the new entries. If that file were
-  // damaged, the node would restart with the intact old log. It would not notice that it had lost
-  // acknowledged entries.
+  // Do not acknowledge a received snapshot until the log that it replaces is deleted. Otherwise, if
+  // the snapshot file were damaged, the node would restart from the old log without noticing that
+  // it had lost acknowledged entries.
   const auto is_reset = [](const Persisting& write) { return write.reset; };
   return durable_hard_state_.term == term() && !persist_owed_.reset &&
          std::none_of(persisting_.begin(), persisting_.end(), is_reset);
@@ -268,7 +269,8 @@ void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
     // so remember `round` and `sent_at` of the newest one.
     owed_round_ = acknowledge_owed_ ? std::max(owed_round_, request.round) : request.round;
     owed_sent_at_ = acknowledge_owed_ ? std::max(owed_sent_at_, request.sent_at) : request.sent_at;
-    // A new term clears this flag, so values from different leaders are never mixed.
+    // Remember to send the acknowledgement after the disk write. A new term clears this flag, so a
+    // new leader never gets an answer that was meant for the old one.
     acknowledge_owed_ = true;
     // Answer a heartbeat even if entries are still being written, so that a node with a slow disk
     // does not seem dead.
@@ -297,8 +299,8 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // If this node is repairing its damaged log, records how far the leader says that the log must be
 // restored.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
-  // Ignore a delayed request that belongs to an earlier repair. This node may have lost more
-  // entries since then, so the index in that request could be too low.
+  // A log can be damaged more than once, so each repair has an id. Ignore a delayed request for an
+  // earlier repair: its repair_index would not cover the entries that were committed since then.
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
     note(NoteKind::repair_index_known, from, request.repair_index.value());

@@ -99,8 +99,9 @@ void Raft::maybe_yield() {
   if (transfer_to() != kNoNode || now_ < yields_from_ || !is_settled) return;
   const Progress* best = best_successor();
   if (best == nullptr || best->priority <= priority() || !is_close(*best)) return;
-  // Pause between attempts, because clients must wait during each one. Attempts can keep failing,
-  // for example if the follower cannot reach a quorum.
+  // Pause between attempts to hand leadership over, because the leader accepts no commands during
+  // an attempt. Attempts can keep failing, for example if the chosen successor cannot reach a
+  // quorum.
   const Duration least = kYieldPauseMin * config_.election_timeout_min;
   const Duration most = kYieldPauseMax * config_.election_timeout_min;
   const bool is_recent = now_ - yields_from_ < most;
@@ -118,7 +119,9 @@ void Raft::maybe_transfer() {
   const Progress* chosen = leading_->find(transfer_to());
   if (chosen == nullptr || now_ >= leading_->transfer_until) {
     note(NoteKind::transfer_given_up, transfer_to());
-    // Leave lease_given_up set, because a request to take over may still reach the follower.
+    // Cancel the transfer, but do not reset lease_given_up. A delayed TimeoutNow message could
+    // still make the follower the leader, so this node must keep checking with a quorum before it
+    // answers reads.
     leading_->transfer_to = kNoNode;
     return;
   }
@@ -235,8 +238,10 @@ void Raft::maybe_end_change() {
   become_follower(term(), kNoNode);
 }
 
-// Updates the list of followers, so that it contains all current members except this node. The
-// leader will ignore a new follower's answers to messages sent before `loss_known_at`.
+// Updates the list of followers, so that it contains all current members except this node.
+//
+// A new follower may reuse the id of a removed node, whose late answers must not count. So for each
+// new follower, the leader ignores answers to messages sent before the time `loss_known_at`.
 void Raft::update_followers(Time loss_known_at) {
   std::erase_if(leading_->followers,
                 [&](const Progress& each) { return members().find(each.id) == nullptr; });
@@ -248,8 +253,9 @@ void Raft::update_followers(Time loss_known_at) {
     // A new follower has had no chance to answer yet. Pretend that it has just answered, so that
     // the leader does not think at once that it is down.
     progress.contact_at = now_;
-    // A removed node may have had the same id. Its late answers must not count, because they
-    // acknowledge entries that the new follower lacks.
+    // The new follower may reuse the id of a removed node, whose late answers would acknowledge
+    // entries that the new follower lacks. So ignore answers to messages that were sent before this
+    // time.
     progress.loss_known_at = loss_known_at;
     leading_->followers.push_back(std::move(progress));
   }
@@ -457,13 +463,14 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
 void Raft::confirm_repairs() {
   for (Progress& progress : leading_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
-    // The damage may also have erased the follower's vote, so it could vote twice in an open
-    // election. In that case, all other voters must confirm this leader, which proves that none of
-    // them is still a candidate.
+    // A follower that has forgotten its vote could vote twice in an election that is still running.
+    // To rule out such an election, all other voters must confirm this leader, and not just a
+    // quorum.
     const uint64_t confirmed =
         progress.votes_lost ? round_confirmed_by_all_except(progress) : round_confirmed();
-    // Postpone the decision until this node is confirmed as the leader. A newer leader might have
-    // committed more entries, and the repair would miss them.
+    // Tell the follower how far to restore its damaged log only after this node has confirmed that
+    // it still leads. A newer leader might have committed more entries, which the follower would
+    // then fail to restore.
     if (progress.repair_round > confirmed) continue;
     progress.repair_index = progress.repair_asked;
     note(NoteKind::follower_repair_index, progress.id, progress.repair_index.value());
@@ -514,8 +521,9 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
   // The last index at which the two logs may match. The search stops at base_index(), because the
   // leader has deleted its entries up to there.
   LogIndex agree = log_.last_index_not_above(reply.conflict_index, reply.conflict_term);
-  // If the logs differ even at base_index(), the follower needs the snapshot. Step back into the
-  // deleted part of the log, which makes replicate_to() send the snapshot.
+  // If the logs differ even at the last entry that the leader has compacted away (base_index()),
+  // the follower needs the snapshot. Setting `agree` below that index makes replicate_to() send the
+  // snapshot.
   if (agree == log_.base_index() && log_.term_at(agree) > reply.conflict_term) agree = agree - 1;
   progress.state = Progress::State::kProbe;
   progress.probe_outstanding = false;
@@ -547,8 +555,8 @@ bool Raft::forget_acknowledged(Progress& progress, const AppendReply& reply) {
 void Raft::wait_for_room(Progress& progress) {
   note(NoteKind::follower_full, progress.id, progress.next_index.value());
   progress.state = Progress::State::kProbe;
-  // With this flag set, the follower gets only heartbeats. Its answers will say when it has room
-  // again.
+  // Pretend to wait for the answer to a probe, because the leader then sends only heartbeats. The
+  // follower's answers to these will show when its disk has free space again.
   progress.probe_outstanding = true;
   progress.inflight.clear();
 }
@@ -658,8 +666,8 @@ bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
     return false;
   }
   if (progress.entries_due_at == kNever) progress.entries_due_at = now_ + config_.deferral;
-  // A heartbeat ends the wait early, because a read may have triggered it. If the client reads from
-  // this follower, the follower needs all committed entries to answer.
+  // Stop holding entries back when a heartbeat is due. Reads trigger heartbeats, so a client may be
+  // waiting to read from this follower, which cannot answer until it has all committed entries.
   return now_ < progress.entries_due_at && !heartbeat_due && transfer_to() == kNoNode;
 }
 
@@ -759,8 +767,9 @@ void Raft::maybe_commit() {
 // marked as `deferred`: they get the entries later and in larger batches, which saves disk syncs.
 void Raft::choose_deferred() {
   if (config_.deferral == Duration(0)) return;
-  // The number of followers to choose. The leader counts towards the quorum itself, unless its disk
-  // is lagging. While the voters are changing, a commit needs two quorums, so no voter should wait.
+  // How many followers get new entries without delay: just enough for a quorum, counting the leader
+  // unless its disk lags behind. While the voters change, a commit needs both an old and a new
+  // quorum, so there is no limit.
   size_t wanted = members().is_changing()
                       ? leading_->followers.size()
                       : members().majority_count() - (durable_index_ >= commit_index_ ? 1 : 0);

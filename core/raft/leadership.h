@@ -40,9 +40,9 @@ struct Leadership {
     std::deque<LogIndex> inflight;
     // When the leader last sent log entries to this follower. Used only in the state kPipeline.
     Time appended_at;
-    // The time at which match_index last increased. It lets the leader tell whether a refusal is
-    // merely delayed, or shows that the follower has lost entries (see
-    // Raft::forget_acknowledged()).
+    // When match_index last increased. If the follower refuses an append sent after this time
+    // because it lacks entries up to match_index, it has lost them. A refusal of an earlier append
+    // may just be outdated.
     Time matched_at;
     // Used only in the state kPipeline: the time at which this state began. The follower may have
     // refused appends that were sent earlier. These refusals are out of date, so the leader ignores
@@ -91,12 +91,13 @@ struct Leadership {
     // ignores answers to messages that it sent before this time, because these answers may
     // acknowledge the lost entries.
     Time loss_known_at = Time::min();
-    // The round of heartbeats (see read_round) that must confirm that this node still leads, before
-    // it tells a follower with a damaged log how many entries to fetch again.
+    // If the follower's log is damaged, a quorum must answer the round of heartbeats with this
+    // number before the leader says how far to restore the log. This rules out that a newer leader
+    // has committed more entries.
     uint64_t repair_round = 0;
-    // The value that the leader plans to use for repair_index (below). The leader first checks that
-    // it still leads. Otherwise, a newer leader might have committed entries beyond this index, and
-    // the follower's repair would miss them.
+    // The index up to which the follower will be told to restore its damaged log. The leader sends
+    // it only after confirming that it still leads, because a newer leader might have committed
+    // entries beyond this index.
     LogIndex repair_asked;
     // If the follower's log is damaged, the leader sends it the lost entries again. This repair is
     // complete when the follower's log is durable up to this index. The index is 0 until the leader

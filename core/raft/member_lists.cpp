@@ -35,7 +35,8 @@ void MemberLists::add_report(NodeId from, MemberList list) {
 }
 
 // Returns true if this node accepts a list of members from the node `from`. The sender must be a
-// member itself, according to this node's log or the backup list in its data directory.
+// member, according to this node's log or to the copy of the member list that this node keeps in
+// case its log is lost.
 bool MemberLists::may_report(NodeId from) const {
   if (from == kNoNode || find_in(own_, from) != nullptr) return true;
   const auto stored = reports_.find(kNoNode);

@@ -52,8 +52,9 @@ class MemberLists {
   // node who the members are if its log is lost.
   void add_report(NodeId from, MemberList list);
 
-  // Returns every match for the node `id`: first from this node's own list, then from reported
-  // lists that are newer. The pointers are valid until a list changes.
+  // Looks up the node `id` in this node's own list of members, and then in each more recent list
+  // that another node has reported. Returns one result per list that contains `id`. The pointers
+  // are valid until a list changes.
   std::vector<const Member*> find(NodeId id) const;
   // Returns true if the node `id` with the data directory `directory_id` is a member, according to
   // this node's own list or to a newer list that another node has reported.

@@ -24,10 +24,12 @@ NewGroup form_new_group(Term term, const EntryMark& last, const Members& members
                              .type = EntryType::kMembers,
                              .data = Bytes(now.encode())});
   };
-  // If an earlier change of the voters is unfinished, end it first.
+  // The group may have been in the middle of changing its voters. Complete that change, because a
+  // new one cannot begin until then.
   if (now.is_changing()) append(now.without_previous());
-  // Like any change of the voters, this one takes two entries (see core/raft/members.h). Otherwise,
-  // nodes that join later would refuse it.
+  // Make `self` the only voter in two steps (joint consensus, see core/raft/members.h). Nodes that
+  // join later check the log entries that they receive, and refuse a change of the voters in a
+  // single step.
   append(now.change_to({self}));
   if (now.is_changing()) append(now.without_previous());
   return group;

@@ -10,7 +10,8 @@
 
 namespace tally {
 
-// What must be written to the log of the node that forms a new group.
+// If most nodes are lost for good, a surviving node can continue as a group of one. This is the
+// term, the vote and the log entries that it must write to its disk to do so.
 struct NewGroup {
   HardState hard_state;
   std::vector<Entry> entries;

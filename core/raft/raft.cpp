@@ -13,7 +13,9 @@ namespace {
 // A message may normally raise this node's term by at most this much. Otherwise, a forged message
 // could use up all terms, and there could be no more elections.
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
-// As an exception, one message per election timeout may raise the term by up to this much.
+// Once per election timeout, a message may raise this node's term by up to this much, instead of
+// the usual kTermStepMax. So a node that is far behind catches up, but forged messages cannot
+// quickly use up all terms.
 constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
 // A leader that steps down because of a slow disk reports the lowest priority for this many
 // election timeouts. This keeps the next leader from handing leadership straight back.
@@ -71,8 +73,8 @@ void Output::Persist::merge(const Persist& later) {
   hard_state |= later.hard_state;
   whole |= later.whole;
   if (later.reset) {
-    // The request `later` deletes the whole stored log. So the entries that this request was going
-    // to write are no longer needed.
+    // The later request deletes the whole stored log, so there is no need to write the entries of
+    // the earlier request (`*this`).
     reset = true;
     first_index = LogIndex(0);
   }
@@ -154,8 +156,9 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);
   }
-  // Handle proposals after on_time(). Otherwise, a clock jump could give an entry a timestamp far
-  // in the future, which would make client sessions expire early.
+  // Handle proposals after on_time(), which makes a leader step down if its clock has jumped
+  // forward. Otherwise, new entries could get timestamps far in the future, and client sessions
+  // would expire early.
   for (Input& input : inputs) {
     if (auto* propose = std::get_if<Propose>(&input)) on_propose(*propose);
   }

@@ -389,8 +389,9 @@ class Raft {
   // Returns true if this node is repairing its damaged log, and has lost its term and its vote in
   // the damage.
   bool votes_lost() const { return is_repairing() && hard_state_.voted_for == kForgottenVote; }
-  // Returns the index up to which this node must restore its damaged log. Returns 0 if the log is
-  // not damaged, or if the leader has not chosen the index yet.
+  // If this node's log is damaged, the leader tells it how far to restore the log to have all
+  // committed entries again. Returns that index, or 0 if it is not known yet or the log is not
+  // damaged.
   LogIndex repair_index() const { return is_repairing() ? repair_index_ : LogIndex(0); }
   // Returns true if this node leads, but new commands must wait because too many voters have a full
   // disk. Reads still work, and so do no-op entries, for which the storage reserves space.
@@ -563,8 +564,9 @@ class Raft {
   Time quorum_contact_at() const;
   LogTime log_time_now() const;
   // Returns the highest value, such as a log index, that a quorum has reached. `own` is the
-  // leader's value, and get(progress) returns a follower's value.
-  // REQUIRES: `least`, used for a follower with a damaged log, is too low to help form a quorum.
+  // leader's value, and get(progress) returns a follower's value. A follower with a damaged log
+  // must not count, so it gets the value `least`.
+  // REQUIRES: `least` is the lowest possible value, such as LogIndex(0).
   template <class Value, class Get>
   Value quorum_value(Value own, Value least, Get get) const;
 

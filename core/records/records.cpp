@@ -28,8 +28,9 @@ constexpr uint64_t kRecordCost = 200;
 // The cost of checking a record against one condition, such as "env=prod". Each byte of the
 // record's labels adds one point.
 constexpr uint64_t kRequirementCost = 20;
-// The cost of adding or removing one label. It is high because the search index must be updated,
-// too. Even so, a command that spends all its points on labels can run for 100 ms.
+// How much adding or removing one label counts towards a request's work limit (kCostMax). This
+// includes updating the search index. Warning: a command that changes many labels can run for
+// 100 ms before it reaches the limit.
 constexpr uint64_t kChangedLabelCost = 100;
 // Limits the work of searching the index of labels. For example, to find the records that match
 // "cpu>4", a request compares each stored value of the label "cpu" with 4. After this many values,
@@ -245,8 +246,8 @@ Records::Found Records::find(const RecordRequest& request) const {
       found.last = last;
       return false;
     }
-    // Charge for each condition, so that a request with hundreds of conditions cannot keep a node
-    // busy for long.
+    // Each requirement in the query, such as "env=prod", counts towards the request's work limit.
+    // Otherwise, a request with hundreds of requirements could keep a node busy for a long time.
     cost += kRecordCost +
             (kRequirementCost + record.labels.size()) * request.selector.requirements().size();
     last = key;

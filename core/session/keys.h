@@ -65,9 +65,9 @@ class Keys {
     // When this idempotency key expires, measured by the timestamps in the log. A command that
     // arrives later with the same key is treated as a new command, and is executed.
     LogTime expires_at;
-    // When this key is removed from the table, some time after it expires. Until then, a client
-    // that asks about its command is told "expired". Afterwards, it is told "never applied", even
-    // if the command was applied.
+    // The time at which this key is removed from the table. Between its expiry and this time, a
+    // client that asks about its command is told "expired". Afterwards, it is told "never applied",
+    // even if the command was applied.
     LogTime forgotten_at;
     // The IP address of the client that first used this idempotency key.
     Origin origin;
@@ -75,12 +75,14 @@ class Keys {
   };
   // Identifies a quota that limits how many idempotency keys one client address may store.
   //
-  // Each address has one quota for commands, and another for asking "was my command executed?". So
-  // a client that may send no more commands can still ask.
+  // Asking "was my command executed?" can store a key too, to block the command after the answer
+  // "no". Such questions have a separate quota, so a client that may send no more commands can
+  // still ask.
   struct Share {
     Origin origin;
-    // True for the second quota. Asking needs a quota because the answer "no" stores the key: the
-    // nodes must refuse the command if it still arrives.
+    // False: the quota for commands. True: the quota for asking "was my command executed?". If the
+    // answer is no, the nodes store the command's idempotency key, so that they can refuse the
+    // command if it arrives late.
     bool is_question = false;
     auto operator<=>(const Share&) const = default;
   };

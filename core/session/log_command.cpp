@@ -34,8 +34,9 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
     command.origin = once->origin;
     command.origin_key_count_max = limits.origin_key_count_max;
     if (once->command.empty()) {
-      // The client only asks whether its earlier command was executed. A small quota is enough for
-      // such questions: they rarely store a key, only when the answer is no (see Keys::Share).
+      // The client only asks whether its earlier command was executed. Only the rare answer "no"
+      // stores a new idempotency key, to block the command if it arrives late. So allow each client
+      // address far fewer keys for such questions.
       command.origin_key_count_max = limits.origin_key_count_max / 20 + 1;
     } else {
       command.key_count_max = usable_keys(limits.key_count_max);

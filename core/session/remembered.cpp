@@ -25,8 +25,9 @@ void Remembered::execute(LogTime now, std::string_view command, LogIndex index,
 }
 
 void Remembered::repeat(std::string_view command, Answer& out) const {
-  // An empty command only asks for the result. If the stored answer is kNeverApplied, there is no
-  // first command to compare with, so every command gets that answer.
+  // Check that the client repeats the same command. Skip this if it sends no command and only asks
+  // for the result. Also skip it if the client was told "never applied": that answer must stay
+  // true, whatever command arrives later.
   const bool same = command.empty() || answer.reason == Reason::kNeverApplied ||
                     command_hash == XXH3_64bits(command.data(), command.size());
   if (!same) {

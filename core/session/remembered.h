@@ -33,9 +33,10 @@ struct Remembered {
   void execute(LogTime now, std::string_view command, LogIndex index, StateMachine& machine);
 
   // Answers a repeated request: copies the stored answer to `out`, and marks it as a duplicate.
+  // `command` is empty if the client only asks for the result.
   //
-  // If `command` is neither empty nor the same as the first time, it is rejected with
-  // kOtherCommand, unless the stored answer is kNeverApplied.
+  // If the client sends a different command than before, the answer is kOtherCommand instead. But
+  // once a request was answered with kNeverApplied, it always gets that answer.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

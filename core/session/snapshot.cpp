@@ -76,8 +76,8 @@ size_t SnapshotReader::add_next_item() {
       break;
     case Stage::kDone: break;
   }
-  // There is no item if a stage has just ended, or if the state machine needs more calls to find
-  // its next item.
+  // This call may have found nothing to add to the snapshot. Either one section, such as the
+  // sessions, has just ended, or the state machine needs more calls to produce its next data.
   if (item_.empty()) return 0;
   bytes_.erase(0, std::exchange(taken_bytes_, 0));
   put_number(item_.size() + 1, bytes_);

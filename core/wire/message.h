@@ -30,8 +30,8 @@ struct VoteRequest {
 
 // The answer to a VoteRequest.
 struct VoteReply {
-  // - Vote granted: the term of the request, even if the voter has not reached it yet (pre-vote).
-  // - Vote refused: the voter's current term, so that an outdated candidate learns the newer term.
+  // If the vote is granted, this is the term in which the candidate wants to be elected. If it is
+  // refused, this is the voter's current term, so that an outdated candidate learns the newer term.
   Term term;
   bool pre_vote = false;
   bool granted = false;
@@ -51,14 +51,15 @@ struct AppendRequest {
   // When the leader sent this message, by the leader's clock. The follower copies this time into
   // its answer, so that the leader knows how recently it had contact with the follower.
   Time sent_at;
-  // All leases end within this time after the message arrives, including those of earlier leaders
-  // (see RaftConfig::lease). 0: there is no lease.
+  // How long this leader or an earlier one may still answer reads without asking a quorum, counted
+  // from this message's arrival (see RaftConfig::lease). 0: no leader has such a lease.
   //
-  // If the follower becomes the leader, it must not commit during this time. An old leader with a
-  // lease may still answer reads from its own state, which would lack the new writes.
+  // If the follower becomes the leader, it must not commit during this time, because the old
+  // leader's reads would miss the new writes.
   Duration lease{};
-  // Normally 0. If the follower is repairing its damaged log, this is the id of that repair (from
-  // AppendReply::repair). It keeps the follower from using the `repair_index` of an earlier repair.
+  // If the follower is repairing its damaged log: the id of that repair (from AppendReply::repair),
+  // otherwise 0. The follower compares it with its current id, so that it can ignore delayed
+  // instructions for an earlier repair.
   uint64_t repair = 0;
   // The leader tells a follower with a damaged log how far to restore it. Once the log is durable
   // up to this index, it again has everything that was committed before the damage.
@@ -150,8 +151,9 @@ enum class Outcome : uint8_t {
   kRejected = 3,
 };
 
-// Why a request has failed. The comment on each reason names the Outcome that comes with it. But a
-// forwarded write may get Outcome::kUnknown instead (see refuses_one_copy()).
+// Why a request has failed. The comment on each reason names its usual Outcome. A write that a
+// follower has forwarded may get Outcome::kUnknown instead, because the network may have duplicated
+// it, and the other copy may have been executed.
 enum class Reason : uint8_t {
   kNone = 0,
   // The node is not the leader. ClientResponse::leader_hint names the leader, if it is known. The
@@ -216,8 +218,9 @@ inline constexpr Reason kReasonMax = Reason::kNoMajority;
 std::string_view to_string(Outcome outcome);
 std::string_view to_string(Reason reason);
 
-// The network can deliver a forwarded write twice. Returns true if the leader may refuse one copy
-// for `reason` but execute the other, for example because the session expires in between.
+// Returns true if a refusal for `reason` does not prove that a forwarded write was never executed.
+// For example, the network delivers the write twice: the leader executes one copy, the session
+// expires, and the leader refuses the other.
 constexpr bool refuses_one_copy(Reason reason) {
   return reason == Reason::kExpired || reason == Reason::kStaleSequence ||
          reason == Reason::kWindow || reason == Reason::kRecordsFull;
@@ -243,8 +246,9 @@ struct OpenSessionRequest {
 
 // Asks a node to execute a command of the state machine, and to return the reply.
 //
-// With an empty command, it asks for the result of the earlier request with the same sequence
-// number. If that request has not been executed, it is cancelled for good (kNeverApplied).
+// A client that has missed the reply can ask for it by repeating the request with an empty command.
+// If the answer is "not executed" (kNeverApplied), the nodes keep this true by refusing the
+// original command if it arrives late.
 struct ExecuteRequest {
   SessionId session;
   // The number of this request within its session, counted from 1. Every attempt has the same
@@ -327,8 +331,8 @@ struct ReadIndexRequest {
 // Asks a node to end a session, to make room for new ones. This succeeds even if the session does
 // not exist.
 struct CloseSessionRequest {
-  // Later requests in this session are refused with kExpired, so the client should first wait for
-  // all its answers.
+  // The session to close. Once it is closed, its requests are refused with kExpired, so the client
+  // should first wait for all outstanding answers.
   SessionId session;
 };
 

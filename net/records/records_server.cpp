@@ -171,8 +171,8 @@ void RecordsServer::on_request(uint64_t client, const HttpRequest& http) {
     // A query selects several records with a condition in braces. Without braces, it asks for a
     // single record by its ID.
     const bool is_single = text.find('{') == std::string::npos;
-    // The node answers from memory, once the leader has confirmed that the node's state is up to
-    // date. Without this confirmation, the client gets an error.
+    // Queue the query for the local node, which answers it from memory after checking with the
+    // leader that its data is up to date. If that check fails, the client gets an error.
     queries_.push_back({.request_id = client | (is_single ? kSingleRecord : 0),
                         .operation = QueryRequest{.query = std::move(text)}});
     return;

@@ -26,8 +26,9 @@ constexpr size_t kBundleBytes = size_t{16} << 10;
 // returns all results in a single reply, which must not get too long.
 constexpr size_t kTransactionSizeMax = 4096;
 constexpr size_t kTransactionBytesMax = kCommandBytesMax - kBundleBytes;
-// A log entry may hold this many reads per increment (see may_join_bundle()). Further reads wait
-// until the entry is applied, because many reads are cheaper to answer from memory.
+// A GET that follows a client's increments can share their log entry, which saves a request to the
+// leader. This limit keeps long runs of reads out of the log: answering them from memory is
+// cheaper.
 constexpr size_t kReadsPerIncrement = 8;
 
 // Adds PING or ECHO to a transaction. Many client libraries send PING from time to time to check
@@ -124,9 +125,8 @@ std::string RedisServer::choose_member(Connection& connection, std::string_view 
 
 // ---- Bundles: commands that share one log entry
 
-// Returns true if `command` is a read that can share a log entry with the client's preceding
-// increments. The read must see these increments, and in their entry it does so without a separate
-// request to the leader.
+// Returns true if `command` is a read that can go into the same log entry as the client's preceding
+// increments. The read then sees those increments without an extra request to the leader.
 bool RedisServer::may_join_bundle(const Connection& connection, const RedisCommand& command) const {
   const RedisBundle& bundle = connection.bundle;
   const size_t names = parsed_.arguments.size() - 1;
@@ -181,8 +181,8 @@ void RedisServer::on_bundle_done(Connection& connection, const Client::Done& don
   connection.bundle_sent = false;
   if (connection.fd >= 0) {
     mark_dirty(connection);
-    // kRefused also comes with a reply from the state machine: the bundle's only operation was an
-    // increment that would overflow. put_replies() turns this into a Redis error.
+    // If the log entry holds just one increment and it would overflow, the state machine refuses it
+    // (kRefused) but still gives a reply. put_replies() turns that reply into a Redis error.
     if (done.outcome == Outcome::kOk || done.reason == Reason::kRefused) {
       counts_.errors += bundle.put_replies(done.reply, connection.resp3, connection.out);
     } else {
@@ -277,8 +277,8 @@ void RedisServer::execute_transaction(Connection& connection) {
   const std::string error = choose_member(connection, {});
   if (!error.empty()) return fail(connection, error);
   connection.bundle.add_transaction(transaction->bundle);
-  // Near the limit on the number of counters, the transaction may be refused, and its whole bundle
-  // with it. So let no later commands join the bundle.
+  // If the transaction would create too many counters, its whole log entry is refused. So near the
+  // counter limit, keep the client's later commands out of this entry, or they could fail with it.
   connection.bundle_closed = is_near_counter_limit(connection.bundle);
 }
 

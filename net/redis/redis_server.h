@@ -218,8 +218,9 @@ class RedisServer final : public FrontEnd {
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
     uint32_t first_slot = 0;
     size_t need = 0;  // `in` is incomplete until it has this many bytes; don't parse it before
-    // When the leader confirms that this node's data is up to date, only the reads in the first
-    // `read_bytes` bytes of `in` may be answered (see Allowance).
+    // How many bytes of this client's unexecuted commands had arrived when it began to wait for a
+    // read index from the leader. A GET that arrives later needs a newer index, or it could miss
+    // recent increments.
     size_t read_bytes = 0;
     Time read_by;           // reads that have no read index by this time get an error
     Time moved_at;          // while `blocked` is true: when the client last read or sent data
@@ -252,8 +253,9 @@ class RedisServer final : public FrontEnd {
   };
   // Tells execute_all() which of a client's read commands it may answer.
   struct Allowance {
-    // The reads in this many bytes of input had arrived when this node asked the leader whether it
-    // is up to date. Later reads need a new confirmation, or they could miss recent increments.
+    // Commands such as GET may be answered only if they lie within this many bytes from the start
+    // of the client's input. Later ones may be newer than the leader's read index, and could miss
+    // recent increments.
     size_t read_bytes = 0;
     bool failed = false;  // no read index was received in time: reply with errors
   };

@@ -84,8 +84,10 @@ class SessionPool {
   };
   bool is_roomy(uint32_t member) const;
   size_t member_count_max() const;
-  // Collects a session's results, and notes its next deadline and whether it has requests to send.
-  // Must be called after every change to the session's Client object.
+  // Updates the pool after a change to the session with the index `member`. The pool takes over the
+  // session's finished operations, and records its next timeout and whether it has requests to
+  // send.
+  // Must be called after every such change.
   void after(uint32_t member);
 
   SessionPoolConfig config_;

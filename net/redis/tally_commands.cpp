@@ -125,8 +125,9 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     return std::string(kNotAnInteger);
   }
   if (increments) {
-    // In a session, store a hash of the counter's name with the result, so that TALLY.OUTCOME can
-    // tell if a client asks about the wrong counter. An idempotency key already covers the name.
+    // A session identifies an increment only by a number, not by its counter. So store a hash of
+    // the counter's name with the result, to detect a client that later asks for it under the wrong
+    // name.
     increment.wants_name_hash = session.has_value();
     execute.command = increment_command(increment);
   } else if (increment.lower || increment.upper) {
@@ -147,10 +148,12 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     execute.identity = keyed;
     return {};
   }
-  // "FIRST 7" lets the cluster delete the answers before number 7, which it had kept for retries.
-  // For TALLY.OUTCOME, FIRST defaults to 1, which deletes nothing.
+  // The command option "FIRST 7" lets the cluster delete the answers to the session's requests 1 to
+  // 6, which it keeps for retries. A command that does not increment may omit FIRST, and then
+  // deletes nothing.
   if (!increments && !first) first = 1;
-  // TALLY.INCRBY requires FIRST, so that stored answers do not pile up.
+  // An increment must have the option FIRST, which tells the cluster which answers the client has
+  // received. Without it, the cluster would have to keep all answers for possible retries.
   if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
   if (*first < 1 || *sequence < *first) {
     return "ERR FIRST is 1 or more, and SEQ is FIRST or more: FIRST is the lowest SEQ that you "

@@ -66,8 +66,9 @@ class Batching {
   void release(uint64_t kept);
 
  private:
-  // Returns true if the leader should wait for more requests after this commit. Mostly returns
-  // false if the recent waits were useless.
+  // Returns true if the leader should wait after this commit, to collect requests for one disk
+  // write. If many waits in a row have collected too few requests, returns true only once in 64
+  // calls.
   bool take_chance();
 
   Time deaf_until_ = Time::min();

@@ -23,11 +23,12 @@ namespace {
 // How often a node tells its peers how far its log has grown. If the node later loses the end of
 // its log, it finds this out from its peers at its next start.
 constexpr Duration kTellProgress = std::chrono::seconds(1);
-// At least this often, a node saves how many writes (batches) its own log and its peers' logs have.
-// A log that later has fewer has lost entries.
+// Each node counts the writes to its log, and reports the count to its peers. A node saves all
+// these counts to disk at least this often, to detect later if a log has shrunk.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// When a peer stops or starts, this node saves each log's number of writes after this delay. The
-// delay gives a restarted peer time to report its number.
+// A peer may be stopped for a backup. To detect a later restore, this node saves the peer's count
+// of log writes this long after the peer stops or starts. A restarted peer needs this time to
+// report its count.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
@@ -143,7 +144,8 @@ NodeConfig node_config(const ServerOptions& options, const Identity& identity) {
   config.raft.seed = random_word();
   config.raft.priority = options.priority;
   config.raft.lease = options.lease;
-  // Keep this delay short: if another follower fails, commits suddenly depend on the delayed one.
+  // The leader sends entries late to a follower that it does not need for a quorum. Keep the delay
+  // short: if another follower fails, commits must wait for the late one.
   config.raft.deferral = std::min(kDeferral, options.heartbeat_interval);
   config.incarnation = random_word();
   return config;
@@ -183,7 +185,8 @@ void HostedGroup::undo_first_start() {
   // If a peer may know the data directory's random id, keep the file that stores it. With a new id,
   // this node would be refused as if its disk had been wiped.
   const bool known = transport_ != nullptr && transport_->may_be_known();
-  // Also keep the file if the node has started, because it may have written to its log.
+  // Delete the file with this node's identity only if it is new, no peer knows the identity, and
+  // the node never ran. A node that ran may have written a log under this identity.
   if (!had_past_ && !known && !started_) node_file_.remove();
 }
 
@@ -361,8 +364,8 @@ Time HostedGroup::deadline(bool hears_clients) const {
 void HostedGroup::begin_turn(Time at, bool had_events) {
   if (disk_->has_news()) disk_->deliver();
   if (at >= transport_->deadline()) transport_->on_time(at);
-  // Call step() only if the node may have something to do. `has_news_` is not set when a Redis or
-  // HTTP request arrives, so a group that serves such requests steps after every socket event.
+  // Run the Raft node only if a message, a disk result or a timeout may be waiting. Redis and HTTP
+  // requests set no flag when they arrive, so if this group serves them, any socket event counts.
   has_stepped_ = has_news_ || disk_->delivered_count() != seen_disk_count_ ||
                  (had_events && !front_ends_.empty()) ||
                  at >= std::min({node_deadline_, front_end_deadline(), batching_.keeps_until()});
@@ -378,7 +381,8 @@ void HostedGroup::end_turn(Time at, bool heard_clients, size_t answered) {
   if (!has_stepped_) return;
   if (metrics_.expects_flush()) metrics_.on_flushed(now());
   const Raft& raft = node_->raft();
-  // From this report, `batching_` decides how long to collect requests for the next disk write.
+  // Tell `batching_` what happened in this iteration of the event loop. It then decides how long to
+  // collect requests for the next disk write.
   batching_.on_turn({.began = at,
                      .ended = now(),
                      .heard = heard_clients,
@@ -409,8 +413,8 @@ std::string HostedGroup::step(Time at) {
     kept_.clear();
   }
   node_->wake();
-  // Small writes only go to the page cache, so they are already done. Report them now, so that the
-  // node can start its sync. If there were any, step again at once: it may have more to write.
+  // Small disk writes finish immediately, in the page cache. Tell the node now, so that it can
+  // start its sync. Then make the node run again without delay, because it may have more to write.
   if (disk_->deliver()) node_deadline_ = std::min(node_deadline_, at);
   if (!node_->running()) return fmt::format("the node stops: {}", node_->message());
   const std::string error = after_step();
@@ -453,8 +457,8 @@ std::string HostedGroup::after_step() {
   const uint64_t batch = wal_->durable_batch();
   first_start_ = first_start_ && batch == 0;
   if (transport_->known_batch() > batch) {
-    // This node's log has lost entries. A repair can begin only when the log is opened, so stop
-    // with an error that asks for a restart.
+    // A peer remembers more writes to this node's log than the log now has, so entries were lost. A
+    // log can be repaired only at startup, so stop and ask the operator for a restart.
     return fmt::format(
         "the data directory {} is an older copy, or the end of its log is damaged or missing: "
         "another node remembers that more was written to it. Start this node again, and the others "
@@ -465,8 +469,8 @@ std::string HostedGroup::after_step() {
     progress_due_at_ = next_multiple(at, kTellProgress);
     transport_->tell_progress(batch);
   }
-  // People often back up a node while it is stopped. So save the numbers soon after a peer stops or
-  // starts: they can reveal later that such a backup was restored.
+  // A peer that stops or starts may just have been backed up. So save its count of log writes soon.
+  // If an outdated backup is restored later, its lower count gives it away.
   if (transport_->take_peer_change()) {
     batches_due_at_ = std::min(batches_due_at_, at + kStoreBatchesSoon);
   }
@@ -652,8 +656,8 @@ void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
     failure_ = error;
     return;
   }
-  // A peer that does not host this group refuses the handshake, but this node need not stop. To add
-  // a group, an operator restarts the nodes one by one, so some peers get the group later.
+  // When processes host several Raft groups, an operator adds a group by restarting them one by
+  // one. So it is normal that a peer does not know this group yet, and no reason to stop.
   if (refusal == net::REFUSAL_GROUP && !is_alone()) return;
   // If this node was started with --join, keep running despite the refusal. Peers normally refuse
   // such a node until they learn that the group has added it.
@@ -721,8 +725,9 @@ void HostedGroup::on_status_request(net::Status& status) {
     out.clear_directory_id();
   }
   status.set_changing_members(raft.is_changing_members());
-  // The operator needs the directory's id to add this node to the group. has_joined() alone is not
-  // enough: just after a restart, it can be false for a node that was added long ago.
+  // Reveal the data directory's id only while this node waits to be added, when the operator needs
+  // it. Check the saved members too, because just after a restart, has_joined() can be false for a
+  // long-time member.
   if (!raft.has_joined() && node_file_.waits()) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());

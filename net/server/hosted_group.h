@@ -64,8 +64,9 @@ class HostedGroup final : private Clock,
   // another --id. Deletes the file "NODE", which records these options, if that is safe.
   void undo_first_start();
 
-  // Returns the next time at which this group has work to do. If `hears_clients` is false, the
-  // server has paused reading from clients, so Redis and HTTP timeouts are ignored.
+  // Returns the next time at which this group has work to do. Pass false for `hears_clients` while
+  // the server pauses reading from clients: timeouts of Redis and HTTP clients then do not count as
+  // work.
   Time deadline(bool hears_clients) const;
   // Lets the node execute one step if it may have something to do. `had_events` is true if any file
   // descriptor was ready in this iteration of the event loop.

@@ -38,8 +38,9 @@ constexpr std::string_view kRemedy =
 // The size of the signatures that prove_batch() creates. A signature is the first half of an
 // HMAC-SHA256. These 128 bits are enough to prevent guessing.
 constexpr size_t kProofBytes = 16;
-// When is_proven() cannot check signatures, it rejects a batch number that exceeds this node's own
-// by more than this. No real log grows that much.
+// A peer may claim, without proof, that this node's log once had more writes (batches) than this
+// node remembers. If the difference exceeds this limit, the claim is ignored: no real log grows
+// that much.
 constexpr uint64_t kUnprovenBatchesMax = uint64_t{1} << 48;
 
 // Returns a new secret key for the file.
@@ -222,7 +223,8 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
   // The voters must be the same as at the first start, because nodes that disagree about them could
   // elect two leaders.
   const std::vector<uint64_t> own(content_.voters().begin(), content_.voters().end());
-  // Skip this comparison if this node joined later, or if the group's members have changed.
+  // The option --peers need not match the group's original voters if this node was added to a
+  // running group, or if the members have changed since the group began.
   const bool were_added = own.empty() || content_.members_size() > 0;
   if (same && (were_added || own == voters)) return {};
   if (same) {
@@ -238,8 +240,8 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
 }
 
 std::string NodeFile::see_batch(uint64_t batch) {
-  // Save the first number at once, so that a lost log cannot be mistaken for one that was never
-  // written.
+  // `batch` counts the writes to the log. When it first rises above 0, save it at once. Otherwise,
+  // a node that loses its log could believe that it never had one.
   const bool first = content_.batch() == 0 && batch > 0;
   if (!first) {
     content_.set_batch(std::max(content_.batch(), batch));
@@ -315,15 +317,16 @@ std::string NodeFile::prove_batch(uint64_t batch) const {
 }
 
 bool NodeFile::is_proven(uint64_t batch, std::string_view proof) const {
-  // If the loaded file had no key, the peers may have nothing signed with the new one. Until the
-  // next restart, believe any number that is not absurdly high.
+  // After an upgrade from a release without signatures, peers may still hold unsigned counts of
+  // this node's log writes. So during the first run with a signing key, accept any plausible count.
   if (!new_key_.empty()) return batch <= content_.batch() + kUnprovenBatchesMax;
   return proof.size() == kProofBytes &&
          CRYPTO_memcmp(prove_batch(batch).data(), proof.data(), kProofBytes) == 0;
 }
 
 std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
-  // If the peer joined the group later, its directory id comes from the list of members instead.
+  // Record the id of a peer's data directory only for an original member, and only once. For a peer
+  // that was added later, store_members() records the id from the Raft log.
   if (peer_was_added || peer_directory_id(peer) != 0) return {};
   net::NodeFile content = content_;
   set_directory(content, peer, directory_id);
@@ -333,8 +336,8 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
 std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
-  // The stored peers do not include a node whose addition is still uncommitted. `members` comes
-  // from the log and does, so add its nodes to `left_behind`, too.
+  // Also ban the members that the log lists, by the ids of their data directories. The peers saved
+  // in this file lack any node whose addition to the group is not committed yet.
   for (const Member& member : members) {
     const bool is_other = member.id != self.id && member.directory_id != 0;
     if (is_other) content.add_left_behind(member.directory_id);

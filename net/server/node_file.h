@@ -39,8 +39,8 @@ Member from_message(const net::Member& message);
 
 // Returns true if `directory` contains a file NODE.
 bool has_node_file(const std::string& directory);
-// Returns the directory that holds the files of `group`: `data`/`group` if the file NODE exists
-// there and not in `data`, and otherwise `data`.
+// Returns the directory that holds the files of `group`. This is `data` itself, unless `data` has
+// no identity file (named "NODE") and its subdirectory named `group` has one.
 std::string find_group_directory(const std::string& data, const std::string& group);
 
 class NodeFile {
@@ -122,8 +122,9 @@ class NodeFile {
   // and send them back later. The signature keeps them from making a number up.
   // REQUIRES: exists()
   std::string prove_batch(uint64_t batch) const;
-  // Returns true if this node can believe the batch number that a peer has sent back. `proof` must
-  // be the signature from prove_batch(), except while `new_key_` is set.
+  // Returns true if this node can believe a peer's claim that this node's log once had `batch`
+  // writes. `proof` must be this node's own signature for that number. If the node had no signing
+  // key when it started, any plausible number is believed.
   // REQUIRES: exists()
   bool is_proven(uint64_t batch, std::string_view proof) const;
 
@@ -162,8 +163,9 @@ class NodeFile {
   // These numbers change often and are saved only from time to time, so they may be newer here than
   // on disk.
   net::NodeFile content_;
-  // A new secret key for prove_batch(), set only if the file NODE came from an older release and
-  // had no key. store_batches() saves it.
+  // The secret key with which this node signs its count of log writes, so that peers cannot forge
+  // the count. Set only if the loaded file, from an older release, had no key. Saved together with
+  // the counts.
   std::string new_key_;
   std::future<std::string> storing_;  // the result of the last begin_storing_batches()
 };

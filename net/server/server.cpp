@@ -340,7 +340,8 @@ bool Server::turn() {
 // larger batch (net/server/batching.h).
 Time Server::deaf_until() const {
   Time until = kNever;
-  // Take the shortest pause, so that no group delays the clients of another.
+  // Each Raft group may ask for a pause in reading from clients, but a pause affects the clients of
+  // all groups. So take the shortest, and no group delays another's clients.
   for (const auto& group : groups_) until = std::min(until, group->deaf_until());
   return until;
 }
@@ -373,7 +374,8 @@ bool Server::sync() {
   // while.
   sync_here_from_ = begun + kSlowSyncFactor * 2 * kSyncPatience;
   if (!disk->sync_here(loop_threads_)) return false;
-  // The sync did not hang. Keep leaving syncs to worker threads only if it was slow.
+  // If this sync was quick, the event loop's thread may execute the next one, too. Otherwise, leave
+  // syncs to worker threads for a while, so that the slow disk does not block the loop.
   const Duration took = monotonic_now() - begun;
   sync_here_from_ = took <= kQuickSync ? begun : begun + kSlowSyncFactor * took;
   return true;

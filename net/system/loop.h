@@ -66,8 +66,8 @@ class Loop final : private Watcher {
   void nest(Loop& inner) { watch(inner.epoll_, EPOLLIN, inner); }
 
  private:
-  // Handles the ready file descriptors of this loop, without waiting. If this loop was passed to
-  // nest() of another loop, that loop calls this function whenever one of the descriptors is ready.
+  // If this loop is nested in an outer loop (see nest()), the outer loop calls this function. It
+  // handles the inner loop's ready file descriptors without waiting.
   void on_ready(uint32_t /*events*/) override { turn(Time::min()); }
 
   int epoll_ = -1;

@@ -353,8 +353,8 @@ void PosixDisk::finish(Call& call, DiskStatus status, bool tell) {
   bool more = false;
   {
     const std::lock_guard lock(mutex_);
-    // Queue the status and mark the call under the same lock. Otherwise, the next operation on this
-    // file could start in between, and queue its status first.
+    // Setting `done` allows the next operation on the same file to start. So queue the status under
+    // the same lock, or that operation could finish and report its status first.
     done_.push_back({call.token, status});
     call.done = true;
     while (!calls_.empty() && calls_.front().done) calls_.pop_front();

@@ -98,8 +98,11 @@ class PosixDisk final : public Disk, private Watcher {
   // Lets a worker thread execute the held-back sync (see hold_syncs()).
   // REQUIRES: has_held_sync().
   void release_sync();
-  // Executes the held-back sync on the calling thread. The next deliver() reports the result.
-  // Returns false if the sync took so long that another thread took over the event loop.
+  // Executes the sync that waits for a thread (see hold_syncs()) on the calling thread. The next
+  // deliver() reports whether it succeeded.
+  //
+  // Returns true if the caller still runs the event loop. If the sync takes too long, another
+  // thread takes over the loop, and the result is false.
   // REQUIRES: has_held_sync() and threads.may_block(). The calling thread runs the event loop.
   bool sync_here(LoopThreads& threads);
   // Returns true if a disk operation has completed on the event loop's own thread, and has not been

@@ -32,8 +32,8 @@ void ClientNetwork::set_node(const PeerAddress& node) {
                            [&](const Link& each) { return each.id == node.id; });
   if (link == links_.end()) {
     ConnectionOwner& self = *this;
-    // This can reallocate links_. That would be unsafe during a callback of the owner, because the
-    // code that makes the callback still uses the vector.
+    // Growing links_ can move its elements. This is why set_node() must not be called from a
+    // ClientNetworkOwner callback: the code that invokes the callback is still using links_.
     links_.emplace_back();
     link = std::prev(links_.end());
     link->id = node.id;

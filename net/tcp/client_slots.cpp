@@ -46,7 +46,8 @@ ClientSlots::Room ClientSlots::find_room(Origin origin) const {
   // That address must have at least two connections more than the new client's address. Otherwise,
   // two addresses with 5 and 4 connections could keep taking one from each other.
   if (most == holders_.end() || most->second.connections.size() < own_count + 2) return {};
-  // The address loses the connection that has been silent the longest.
+  // To make room, evict a connection of the IP address that has the most. Choose the connection
+  // that has been silent the longest.
   return {.found = true, .displaced = most->second.connections.front()};
 }
 

@@ -208,7 +208,8 @@ std::string Connection::look_up(const std::string& address) {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) return errno_text("pipe");
   lookup_ = std::make_shared<Lookup>();
-  // During the lookup, this connection watches a pipe instead of a socket.
+  // There is no socket until the DNS lookup has finished. Meanwhile, watch a pipe, through which
+  // the lookup thread wakes the event loop when it is done.
   begin(ends[0], 0);
   try {
     std::thread([lookup = lookup_, address, end = ends[1]] {

@@ -17,9 +17,8 @@ constexpr size_t kStrangersMin = 128;
 // to make room for others. This is enough for real clients, because they send their handshake
 // immediately.
 constexpr Duration kStrangerTimeMin = milliseconds(20);
-// How long the node stops accepting connections when too many are waiting for their handshake.
-// Normally, the node closes the oldest waiting connection instead. It pauses only if that
-// connection is still younger than kStrangerTimeMin.
+// If too many connections have not sent their handshake yet, and all are too new to be closed, the
+// node stops accepting further connections for this long.
 constexpr Duration kRoomRetry = milliseconds(10);
 // In one iteration of the event loop, the node reads about this many bytes from all clients
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
@@ -75,7 +74,8 @@ Time Port::deadline() const {
 }
 
 void Port::prefer(const Connection& connection) {
-  // Without TLS, the peer has not proven who it is, so it gets no priority.
+  // Let future TLS handshakes from this peer's IP address go ahead of those from clients. Do so
+  // only if the peer has proven its identity with TLS.
   if (connection.stream().has_tls()) config_.credentials->add_node_origin(connection.origin());
 }
 
@@ -288,11 +288,12 @@ void Port::accept(int fd) {
   if (!has_room_for_stranger(now)) listener_.pause(kRoomRetry);
 }
 
-// Returns true if another connection may wait for its handshake.
+// Returns true if the node can accept one more connection. The number of connections that have not
+// completed their handshake is limited.
 bool Port::has_room_for_stranger(Time now) const {
   if (strangers_.size() < kStrangersMin + slots_.free_count()) return true;
-  // The node would have to close the oldest waiting connection. It may do so only after that
-  // connection has waited for kStrangerTimeMin.
+  // Too many connections have not completed their handshake, so a new one must replace the oldest.
+  // That is allowed only once the oldest has had kStrangerTimeMin to send its handshake.
   return now >= inbound_.at(*strangers_.begin()).greet_by - kHandshakeTimeout + kStrangerTimeMin;
 }
 
@@ -401,8 +402,8 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
     // The node has no room for another client, but an administrator must still get through. So mark
     // the connection: it may send one more message, in case that is an administrator's command.
     inbound.without_slot = true;
-    // A client with ordinary requests holds them back until its handshake is answered. Waiting for
-    // its next message would be pointless, so refuse it now.
+    // The node is full, and would answer only an administrator's command. This client has announced
+    // reads or writes instead, and sends nothing until its handshake is answered. So refuse it now.
     if (hello.has_requests()) refuse_without_slot(inbound, group_id);
     return;
   }
@@ -437,8 +438,9 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
-  // On a shared connection, other groups may still send their handshakes. If none is accepted in
-  // time, on_time() closes the connection.
+  // Several Raft groups can share a connection, each with its own handshake. So after one group is
+  // refused, another may still be accepted. If none is accepted in time, on_time() closes the
+  // connection.
   const bool may_get_more = !inbound.greeted && ++inbound.refused_count < kGroupsMax;
   // A refusal ends the connection, unless another group uses it or may still do so.
   if (inbound.is_shared && (!inbound.senders.empty() || may_get_more)) return;
@@ -519,8 +521,9 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   slots_.touch(inbound.slot);
   const auto found = inbound.senders.find(group_id);
   const bool is_accepted = found != inbound.senders.end();
-  // The peer has no handshake for this group, perhaps only because dismiss() has just revoked it.
-  // Drop the message, but keep the connection open for the other groups.
+  // Several Raft groups share this connection, and this message's group does not accept the peer,
+  // perhaps only since a moment ago. Drop the message, but keep the connection for the other
+  // groups.
   if (!is_accepted && inbound.greeted && inbound.is_shared) return;
   const bool request = std::holds_alternative<ClientRequest>(envelope.message);
   const bool fits =

@@ -185,8 +185,8 @@ void Transport::add_peer(NodeId id) {
 }
 
 void Transport::set_members(MemberList list) {
-  // Stop comparing lists in handshakes. Some nodes learn of a change of members later than others,
-  // so different lists are normal after a change.
+  // Until the members first change, handshakes check that both nodes list the same voters. Turn
+  // this check off now: nodes learn of a change at different times, so their lists may differ.
   voters_.clear();
   if (list.members.empty()) {
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});
@@ -214,7 +214,8 @@ void Transport::set_members(MemberList list) {
 // Returns the nodes that this node must accept as peers, in addition to the members that its log
 // lists (`in_log`).
 MemberList Transport::members_outside_log(const MemberList& in_log) const {
-  // This node may have lost its log, so accept the members that are saved in the file NODE.
+  // If this node has lost its log, it still needs to know whose connections to accept. So start
+  // with the copy of the member list that it keeps outside the log.
   MemberList list = node_file_.members();
   const Identity& self = config_.identity;
   // While this node is still joining the group, its log is incomplete and may list only former
@@ -297,13 +298,13 @@ Transport::Peer* Transport::find_peer(NodeId id) {
   return found == peers_.end() ? nullptr : &*found;
 }
 
-// Returns true if this node accepts `peer` with the data directory `directory_id`. `was_added` is
-// true if the peer joined later, in which case its expected directory id comes from a list of
-// members.
+// Returns true if `directory_id` is an acceptable id for the data directory of `peer`. An
+// unexpected id suggests that the peer has lost its disk, and with it its votes. `was_added` is
+// true if the peer is not an original member.
 bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
-  // Nodes tell each other their lists of members, because a node that was down may have missed a
-  // change. One match is enough here, so that an attacker's false list cannot lock out a real peer
-  // (see core/raft/member_lists.h).
+  // This node may have missed a change of members, so it also consults the member lists that other
+  // nodes report. Any one source may vouch for the peer, so a forged list cannot lock it out (see
+  // core/raft/member_lists.h).
   return node_file_.accepts(peer, directory_id, was_added) || lists_.contains(peer, directory_id);
 }
 
@@ -425,8 +426,8 @@ Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
   // handshake may just be queued behind large messages.
   if (link.ready || link.outbound->greeted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
-    // A DNS lookup can be slow, so limit it only if there are other addresses to try. The limit is
-    // needed because an attacker may have reported a host name whose lookup never ends.
+    // An attacker may have reported a host name whose DNS lookup never ends. So time out if the
+    // peer has other addresses to try. Otherwise keep waiting, because the lookup may just be slow.
     return addresses_of(peer).size() == 1 ? kNever
                                           : link.outbound->connection->begun_at() + kLookupTimeout;
   }
@@ -498,8 +499,9 @@ net::Hello Transport::hello_to(const Peer& peer) const {
   hello.set_group(config_.group);
   hello.set_kind(config_.kind);
   hello.set_node_id(config_.identity.node_id.value());
-  // With TLS, this node has already checked the receiver's certificate. Without TLS, any program
-  // that listens at the peer's address learns this id, and can then pose as this node.
+  // Without TLS, the directory id acts as this node's password, so any program that listens at the
+  // peer's address can learn it and pose as this node. With TLS, the receiver's certificate was
+  // already checked.
   hello.set_directory_id(config_.identity.directory_id);
   hello.set_wanted_node_id(peer.id.value());
   for (const uint64_t voter : voters_) hello.add_voters(voter);
@@ -532,9 +534,8 @@ void Transport::on_outbound_broken(Outbound& outbound, const std::string& why) {
   const TlsTrouble trouble = outbound.connection->tls_trouble();
   link.plain_next = port_.config().allows_plain && trouble != TlsTrouble::kNone;
   if (trouble != TlsTrouble::kNone) link.certificate_failed = trouble == TlsTrouble::kCertificate;
-  // `asked` means that the peer may have received this node's handshake. If a certificate was
-  // rejected, the handshake cannot have arrived. So clear the flag, or may_be_known() would wrongly
-  // report that the peer may know this node.
+  // If either side rejected the other's TLS certificate, the peer never received this node's Hello.
+  // So stop counting the Hello as sent: the peer cannot have stored this node's identity from it.
   if (trouble == TlsTrouble::kCertificate) link.asked = false;
   fail_link(peer, link, why);
 }
@@ -573,8 +574,8 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     fail_link(peer, link, error);
     return;
   }
-  // A peer could invent the number, so believe it only if this node has signed it.
-  // NodeFile::is_proven() makes an exception for a data directory that had no signing key yet.
+  // The peer says how many log writes this node once reported to it. A false count could fake a
+  // loss of entries, so check the signature that this node attached to its report.
   if (node_file_.is_proven(reply.known_batch(), reply.known_batch_proof())) {
     known_batch_ = std::max(known_batch_, reply.known_batch());
   }
@@ -612,8 +613,8 @@ size_t Transport::refusing_count() const {
 }
 
 bool Transport::may_be_known() const {
-  // A peer stores the id when it accepts this node's handshake. An unanswered handshake counts too,
-  // because the answer may have been lost.
+  // A peer stores the id of this node's data directory when it accepts this node's handshake. That
+  // may also have happened if a handshake is unanswered, because the answer can get lost.
   return may_be_known_ || std::any_of(peers_.begin(), peers_.end(), [](const Peer& peer) {
            return std::any_of(std::begin(peer.lanes), std::end(peer.lanes),
                               [](const Link& link) { return link.asked; });
@@ -639,9 +640,8 @@ std::string Transport::permission_error(const Sender& sender, NativeCommand comm
   return error;
 }
 
-// Returns the client's IP address. Each address may use only a limited number of sessions and
-// idempotency keys. Returns 0 for an administrator with a certificate, who is exempt from these
-// limits.
+// Returns the IP address whose quota of sessions and idempotency keys applies to this client.
+// Returns 0 (no quota) for an administrator with a certificate.
 Origin Transport::limited_origin(const Sender& sender) {
   const Connection& connection = *sender.connection;
   const bool exempt = connection.stream().has_tls() && sender.permission == Permission::kAdminister;
@@ -668,10 +668,12 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   return error;
 }
 
-// If `answer` replies to a request to open a session, readdresses it to the real client. Ignores
-// all other messages.
+// Completes begin_session(), which replaces the sender of a request to open a session with a
+// temporary id. If `answer` is addressed to such an id, puts the client's id back. Otherwise, does
+// nothing.
 void Transport::end_session(Envelope& answer) {
-  // The answer is addressed to the temporary sender id that begin_session() gave the request.
+  // Only answers to requests that open a session are found here: each such request was given a
+  // unique sender id, which is its key in `openings_`.
   const auto opening = openings_.find(answer.to.value());
   const auto* response = std::get_if<ClientResponse>(&answer.message);
   if (opening == openings_.end() || response == nullptr) return;
@@ -722,9 +724,8 @@ Transport::Verdict Transport::judge(const net::Hello& hello) {
                         "same --peers",
                         hello.node_id())};
   }
-  // A node that joined later is normally accepted only if a list of members has it with this
-  // directory id. But while this node itself waits to join, it does not check the id of such a
-  // node.
+  // Refuse a peer with an unexpected data directory: it may have lost its disk and forgotten its
+  // votes. accepts_directory() in core/raft/members.h has the exact rules.
   if (!accepts(id, hello.directory_id(), hello.was_added())) {
     return {net::REFUSAL_OTHER_DIRECTORY,
             fmt::format(

@@ -148,8 +148,9 @@ class Transport final : public Network, private PortUser {
   // Tells all peers the number of this node's latest log write. If this node is ever restored from
   // an old backup, they can then warn it that writes are missing.
   void tell_progress(uint64_t batch);
-  // Returns the highest number from tell_progress() that a peer remembers, or 0 if none does. If
-  // this node's log ends at an earlier batch, the log has lost data.
+  // Each node numbers the writes (batches) to its log, and reports the numbers to its peers.
+  // Returns this node's highest number that a peer remembers, or 0 if there is none. If the log
+  // ends before that batch, it has lost data.
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.
@@ -260,8 +261,9 @@ class Transport final : public Network, private PortUser {
   Port& port_;
   const TransportConfig config_;
   const GroupId group_;
-  // The node ids in --peers, in ascending order. Connecting nodes compare these lists to detect a
-  // wrong configuration, unless one list is empty. set_members() empties it.
+  // The sorted node ids from --peers. A connecting peer must have the same list, unless either list
+  // is empty. set_members() clears voters_, because nodes may rightly disagree after a change of
+  // members.
   std::vector<uint64_t> voters_;
   NodeFile& node_file_;
   TransportOwner& owner_;

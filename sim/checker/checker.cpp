@@ -59,8 +59,8 @@ class Judge {
     verify();
   }
 
-  // Judges one counter with the fast algorithm for counters that only rise or only fall. Returns
-  // false if it finds a violation. True does not mean that the counter is correct.
+  // Tries to judge one counter with the fast algorithm for counters that only rise or only fall.
+  // Returns false if it finds a violation, and true if the counter is correct or still undecided.
   bool judge_directly(size_t counter) {
     Part& part = parts_[counter];
     checker::CounterOps ops;

@@ -60,8 +60,8 @@ class ContradictionFinder {
   // REQUIRES: `kept` is sorted.
   bool contradict(const std::vector<uint32_t>& kept) {
     if (kept.empty() || states_left_ == 0) return false;
-    // Erase all other answers and check the history again. If a violation remains, the answers in
-    // `kept` must be to blame.
+    // Check a copy of the history in which only the operations in `kept` have answers. If this copy
+    // is not linearizable, these answers must be to blame.
     weaken(kept);
     CheckOptions options;
     options.budget = std::min(states_left_, kStatesPerTryMax);
@@ -87,7 +87,8 @@ class ContradictionFinder {
   void pay(const Budget& budget) {
     constexpr uint64_t kOpsPerState = 16;
     const uint64_t op_count = weaker_.completed.size() + weaker_.ambiguous.size();
-    // Unanswered increments slow the check down, so they make each step cost more.
+    // Each state that the check visits takes longer if there are many unanswered increments. So
+    // charge more per state in that case.
     const uint64_t weight = 1 + weaker_.ambiguous.size() / kOpsPerState;
     const uint64_t cost = 10 + op_count / kOpsPerState + budget.spent_count() * weight;
     states_left_ -= std::min(states_left_, cost);

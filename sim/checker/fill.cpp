@@ -109,8 +109,9 @@ class ChainFiller {
         if (!expand(node, s)) return Answer::kUndecided;
       }
       if (by_height_.empty()) return Answer::kViolation;
-      // If only a minimum is known for the counter, such as "at least 7", solutions may reach
-      // different values. Keep them all until later operations show which one fits.
+      // Carry the partial results for every counter value (height) into the next round. If we only
+      // know that the counter reached "at least 7", both 7 and 10 may be right until later
+      // operations decide.
       frontier_.clear();
       for (const auto& [height, nodes] : by_height_) {
         if (!budget_.make_room(frontier_, nodes.size())) return Answer::kUndecided;
@@ -157,11 +158,12 @@ class ChainFiller {
   // requirement also meets this one. For example, a counter that reaches 8 in time has also reached
   // "at least 5".
   bool is_implied_by_next(uint32_t s) const {
-    // One jump in the counter's value can have several requirements. Never skip the last of them,
-    // because it says where the jump ends.
+    // Each stage requires the counter to reach some value. If two stages differ in `item`, a
+    // successful operation lies between them, so the later stage cannot stand in for the earlier
+    // one.
     if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
-    // If no increment was invoked between the two deadlines, the later deadline gains nothing: any
-    // increment that can meet it can also meet the earlier one.
+    // "Reach 8 by time 20" implies "reach 5 by time 10" if no increment was invoked between these
+    // times. All increments that lead to 8 can then have taken effect by time 10.
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
   }
 
@@ -207,7 +209,8 @@ class ChainFiller {
     uint64_t rest = amount;
     // Pick the largest increments first: for 12, prefer 10 + 1 + 1 to twelve increments by 1.
     for (size_t k = levels_.size(); k-- > 0 && rest > 0;) {
-      // Increments that this solution has already used for earlier jumps are not available.
+      // An increment takes effect only once, so subtract those that `candidate` already uses to
+      // explain earlier changes of the counter.
       const uint64_t left = levels_[k].released_count - used_by(candidate)[k];
       const uint64_t taken = std::min(left, rest / levels_[k].delta);
       used_by(candidate)[k] += static_cast<uint32_t>(taken);
@@ -232,14 +235,16 @@ class ChainFiller {
     return budget_.spend(comparison_count / kComparisonsPerState);
   }
 
-  // Adds the solution `candidate` to the list `others` and returns true, unless the list already
-  // has one that is at least as good (see leaves_finer()). Solutions are indexes into nodes_.
+  // `candidate` and `others` are ways to reach the same counter value, as indexes into nodes_. A
+  // way is better if it saves more small increments for later. Adds `candidate` to `others` and
+  // returns true, unless one of them is at least as good.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
-      // Returning in mid-loop is safe, because nothing has been removed from `others` yet. No
-      // element is worse than another, so `candidate` cannot beat one element and lose to a second.
+      // This early return leaves `others` intact. If the loop had already removed an element as
+      // worse than `candidate`, that element would be worse than `other` too. But the list never
+      // holds an element together with a better one.
       if (leaves_finer(other, candidate)) return false;
       // Remove the solutions that are worse than `candidate`.
       if (!leaves_finer(candidate, other)) others[kept++] = other;
@@ -284,8 +289,9 @@ class ChainFiller {
       }
       filling.ends[nodes_[path[i]].stage] = static_cast<uint32_t>(filling.ops.size());
     }
-    // The stages that run() skipped still have an end of 0. They use no increments, so give each of
-    // them the same end as the stage before it.
+    // filling.ends[s] counts the increments that the stages 0 to s use together. The count is still
+    // 0 for a stage that run() skipped. Such a stage adds no increments, so copy the previous
+    // count.
     for (size_t s = 1; s < stages_.size(); ++s) {
       filling.ends[s] = std::max(filling.ends[s], filling.ends[s - 1]);
     }
@@ -297,12 +303,12 @@ class ChainFiller {
   std::vector<Level> levels_;
   size_t released_ = 0;
   std::vector<Node> nodes_;  // element 0 is the starting point, which uses no increments
-  // How many increments of each delta each partial solution uses. This table is stored row by row,
-  // with one row per element of nodes_ and one column per element of levels_.
+  // Counts the increments that the search assumes to have taken effect. In this table, which is
+  // stored row by row, row n and column k say how many increments by levels_[k].delta the search
+  // node nodes_[n] uses.
   std::vector<uint32_t> used_;
-  // The explanations that are still possible for the part of the history that run() has processed
-  // so far. run() tries to extend each of them in its next step. Each element is an index into
-  // nodes_.
+  // The leaves of the search tree that run() extends next, as indexes into nodes_. Each leaf is a
+  // choice of unanswered increments that accounts for all counter values examined so far.
   std::vector<uint32_t> frontier_;
   // The new partial solutions that will replace those in frontier_, grouped by the counter value
   // that they reach. Each solution is an index into nodes_.

@@ -34,8 +34,8 @@ namespace tally::sim::checker {
 // A jump in the counter's value that no successful operation has caused. If one read returns 5 and
 // the next returns 8, unanswered increments must have added the missing 3.
 //
-// `from`, `low` and `high` are heights: unsigned numbers that rise even if the counter falls (see
-// MonotoneSolver::height()).
+// `from`, `low` and `high` are counter values, converted to unsigned numbers. For a falling
+// counter, the conversion reverses their order, so that every counter appears to grow.
 struct Stage {
   // The counter's value before the jump, which is the result of the previous successful operation.
   uint64_t from;
@@ -43,13 +43,12 @@ struct Stage {
   // the exact value is known, for example because a read returned it.
   uint64_t low;
   uint64_t high;
-  // The latest time at which the counter can have jumped to its new value. For example, if a read
-  // returned the new value at time 100, the jump happened by then. Increments that were invoked
-  // later cannot have contributed to it.
+  // The time by which the counter must have reached the required value, for example because a read
+  // returned this value then. Increments that were invoked later cannot have helped to reach it.
   int64_t limit;
-  // The position of this jump in the counter's value among the successful operations. For example,
-  // 3 means that unanswered increments raised the counter between the third and the fourth
-  // successful operation.
+  // How many successful operations took effect before this change of the counter. For example, 3
+  // means that unanswered increments raised the counter between the third and the fourth successful
+  // operation.
   uint32_t item;
 
   bool is_exact() const { return low == high; }
@@ -102,11 +101,13 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// Does the same as fill_chain(), but is slower and works for any deltas, such as 3 and 5.
+// Chooses unanswered increments from `pool` that raise the counter as each stage requires, such as
+// "from 5 to 8 by time 100". Returns its result like fill_chain(). It is slower, but also accepts
+// deltas that do not divide one another, such as 3 and 5.
 //
 // REQUIRES:
-// - The exact size of each jump is known (Stage::is_exact()).
-// - The jumps' deadlines (Stage::limit) never decrease.
+// - Each stage requires one exact value (Stage::is_exact()).
+// - The stages' deadlines (Stage::limit) never decrease.
 // - `pool` is sorted by invocation time, and then by position in the history.
 Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                 Filling& filling, FillFailure& failure);

@@ -72,8 +72,9 @@ struct Pass {
   // change of the counter. For a change from 5 to 8, for example, +3 is one combination, and +1
   // with +2 is another.
   size_t choice_max;
-  // All deltas of a sum but the last come from only this many of the most recent increments. This
-  // saves time and is usually enough, because most increments take effect soon after invocation.
+  // To save time, the search combines only the deltas of this many most recently invoked
+  // increments, plus one final increment of any age. That is usually enough, because most
+  // increments take effect soon after their invocation.
   size_t recent_max;
   // How many times the search may backtrack in this pass. If that is not enough, the search starts
   // over with the next pass, which has higher limits.
@@ -102,9 +103,9 @@ using Choice = std::vector<Part>;
 // combinations of unanswered increments that could have caused the jump, and says which combination
 // is being tried now.
 struct Frame {
-  // The combinations of increments to try for this jump in the counter's value. In an exhaustive
-  // search (`tries_all`), there may be too many to store. They are then computed one at a time, and
-  // the vector holds only the current one.
+  // The ways in which unanswered increments could add up to the required amount, such as 10 + 2 and
+  // 6 + 6 for 12. If `tries_all` is set, there may be too many to store, so the vector holds only
+  // the current one.
   std::vector<Choice> choices;
   // The index of the next element of `choices` to try. If `next` is above 0, the search is
   // currently trying choices[next - 1].
@@ -117,8 +118,9 @@ struct Frame {
   bool tries_all = false;
 };
 
-// An entry in a list of the unused increments, which has one entry per delta, largest first. It
-// also summarises the rest of the list, so that the search can rule out impossible sums early.
+// The search tries to build a given sum from increments, largest delta first. A Suffix describes
+// the available increments by one delta, and summarises all smaller ones, so that the search can
+// rule out a sum early.
 struct Suffix {
   uint32_t cls;
   uint64_t left;  // the number of unused increments in this class
@@ -126,8 +128,8 @@ struct Suffix {
   // The greatest common divisor of the deltas in this entry and all later ones. These deltas can
   // only add up to multiples of it: 6 and 4 can never make 7.
   uint64_t divisor;
-  // The sum of all increments in this entry and all later entries of the list. If the search needs
-  // a larger sum, it can give up on these increments without trying any combination of them.
+  // The sum of all available increments by `delta` or less. No combination of them can add up to
+  // more, so the search need not try any if a larger amount is missing.
   unsigned __int128 total;
 };
 
@@ -211,8 +213,9 @@ class AnyFiller {
     return Answer::kOk;
   }
 
-  // Pushes a frame for the next jump in the counter's value, with the combinations of increments to
-  // try for it. Returns false if the checker has run out of steps or memory.
+  // Takes the backtracking search one level deeper, to the next unexplained change of the counter,
+  // such as from 5 to 8. Lists combinations of unanswered increments that could have caused it.
+  // Returns false if the checker has run out of steps or memory.
   bool enter(const Pass& pass) {
     const size_t stage = frames_.size();
     if (!budget_.hold(sizeof(Frame))) return false;
@@ -223,8 +226,8 @@ class AnyFiller {
       ++classes_[class_of(pool_[released_].delta)].released_count;
       ++released_;
     }
-    // If the search has already failed at this jump with the same increments left, list no
-    // combinations. The search then backtracks at once.
+    // If the search has been at this stage before with the same increments used up, and has failed,
+    // it would fail again. Return without giving it anything to try, so that it backtracks at once.
     if (dead_end_hashes_.count({stage, used_hash_}) > 0 &&
         dead_ends_.count({stage, used_counts()}) > 0) {
       return true;
@@ -313,8 +316,9 @@ class AnyFiller {
     return true;
   }
 
-  // Stores combinations of unused increments that add up to `amount` in the top frame, within the
-  // limits in `pass`. Returns false if the checker has run out of steps or memory.
+  // Finds combinations of still available increments that add up to `amount`, as far as the limits
+  // in `pass` allow. Stores them in frames_.back().choices. Returns false if the checker has run
+  // out of steps or memory.
   bool list_choices(const Pass& pass, uint64_t amount) {
     const size_t single = class_of(amount);
     if (single < classes_.size() && classes_[single].delta == amount &&
@@ -375,8 +379,9 @@ class AnyFiller {
     }
     // `choice` may have grown, so count its size against the memory limit.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
-    // Charge only the larger of this size and the frame's fixed overhead. That is accurate enough,
-    // because it is at least half of their sum.
+    // frame.held_bytes is what the frame already counts against the memory limit, at first only its
+    // fixed overhead. Raise it to `bytes` instead of adding `bytes`. This counts at least half of
+    // the real size, which is accurate enough.
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
       frame.held_bytes = bytes;
@@ -437,7 +442,8 @@ class AnyFiller {
   // candidates.
   uint64_t list_candidates(const Pass& pass, uint64_t amount) {
     candidates_.clear();
-    // To save time, look only at the last increments that were invoked by the jump's deadline.
+    // The search may use the first released_ increments in order of invocation. To save time,
+    // consider only the most recent of them.
     if (released_ > pass.recent_max) {
       left_out_ = true;
       for (size_t i = released_ - pass.recent_max; i < released_; ++i) {
@@ -456,8 +462,9 @@ class AnyFiller {
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
-    // Add 1, because extend() may complete a sum with an older increment that was not counted
-    // above.
+    // left_count may cover only recently invoked increments. Add 1, because a combination may also
+    // end with one older increment. It cannot begin with one, so without any candidates there is no
+    // combination.
     return kept == 0 ? 0 : left_count + 1;
   }
 
@@ -472,8 +479,9 @@ class AnyFiller {
   bool extend(const Pass& pass, size_t size, uint64_t amount, size_t begin) {
     if (!budget_.spend()) return false;
     if (size == 1) {
-      // The last increment of a sum need not be a recent one. If exactly 3 is missing, any unused
-      // increment by 3 will do.
+      // Only one more increment may be added, so its delta must equal `amount`. Looking up one
+      // delta is cheap, so consider all available increments, even those that were invoked long
+      // ago.
       const size_t c = class_of(amount);
       if (c < classes_.size() && c <= choice_.back().cls && classes_[c].delta == amount &&
           classes_[c].left() > taken_of(c)) {
@@ -515,12 +523,14 @@ class AnyFiller {
                                                [&](const Part& part) { return part.cls == c; }));
   }
 
-  // Returns false if no subset of the unanswered increments adds up to the jump stages_[stage],
-  // which proves a violation. Returns true if one does, or if the test would take too long.
+  // Tests whether some of the increments with an unknown outcome add up to the change that
+  // stages_[stage] requires, such as 3 for "from 5 to 8". False proves that the history is wrong.
+  // Also returns true if the test would take too long.
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
-    // Be optimistic: count every increment that was invoked early enough, even if another jump
-    // needs it too.
+    // Count every increment that was invoked by this stage's deadline, even if another change of
+    // the counter needs it too. Counting too many is safe: it can never cause a false report of a
+    // violation.
     std::vector<uint64_t> counts(classes_.size(), 0);
     for (const PoolOp& op : pool_) {
       if (op.invoke > stages_[stage].limit) break;
@@ -580,9 +590,9 @@ class AnyFiller {
   const std::vector<PoolOp>& pool_;
   Budget& budget_;
   std::vector<Class> classes_;  // sorted by delta
-  // How many elements at the start of pool_ the search may use at the moment. pool_ is sorted by
-  // invocation time. The remaining increments were invoked too late to have caused the current jump
-  // in the counter's value.
+  // How many increments were invoked early enough to have caused the change of the counter that the
+  // search is now examining. They are the first elements of pool_, which is sorted by invocation
+  // time.
   size_t released_ = 0;
   // The stack of the backtracking search. It has one frame for each jump in the counter's value
   // that the search has reached, with the current jump on top.
@@ -596,21 +606,22 @@ class AnyFiller {
   std::set<std::pair<size_t, uint64_t>> dead_end_hashes_;
   // The memory that dead_ends_ and dead_end_hashes_ take, in bytes.
   uint64_t dead_end_bytes_ = 0;
-  // A hash of all increments chosen for the jumps so far, for lookups in dead_end_hashes_. It is
-  // the sum of their hash_of() values, so their order does not matter.
+  // A hash of the increments that the search currently assumes to have taken effect, for lookups in
+  // dead_end_hashes_. It is the sum of their individual hashes, so their order does not matter.
   uint64_t used_hash_ = 0;
-  // The deltas from which the search may build the current sum, as indexes into classes_. Only the
-  // early, quick passes use this list; the last pass uses suffixes_.
+  // The deltas that the search may combine to explain a change of the counter, such as 2 and 1 for
+  // a change from 5 to 8. Each is an index into classes_. Only the quick, incomplete passes of the
+  // search use this list.
   std::vector<uint32_t> candidates_;
-  // The unused increments from which the search may build the sum that it currently needs. There is
-  // one element per delta, largest first. Only the last, exhaustive pass of the search uses this
-  // list.
+  // The increments that are still available to explain the current change of the counter. Each
+  // element describes those with one delta; the largest delta comes first. Only the last,
+  // exhaustive pass of the search uses this list.
   std::vector<Suffix> suffixes_;
   // The combination of increments that extend() is building.
   Choice choice_;
-  // The latest jump in the counter's value that the current pass of the search could not explain
-  // with any increments. If the search fails, the error message names this jump. The value is an
-  // index into stages_.
+  // How far the search got in its current attempt: the highest index into stages_ for which it
+  // found no increments that add up to the required amount. If the search fails, the error message
+  // names this stage.
   size_t worst_stage_ = 0;
   // True if the search has skipped some combinations of increments in its current attempt, to save
   // time. If this attempt finds no solution, there may still be one.

@@ -319,8 +319,8 @@ class LaneWatch {
     }
     lane = {operation.sequence, operation.return_ns};
   }
-  // False does not prove an error, because the lines of the file may just be unsorted. The slower
-  // find_conflict() then decides.
+  // Returns true if each client's operations were added in order and did not overlap. If not, the
+  // file may be valid but unsorted, so the caller must run the slower find_conflict().
   bool in_order() const { return in_order_; }
 
  private:
@@ -417,8 +417,8 @@ Conflict find_overlap(const History& history) {
       longest = position;
       continue;
     }
-    // It is enough to compare with `longest`. Once it has returned, all other earlier operations
-    // have returned too.
+    // Of this client's earlier operations, `a` returns last. So if `b` overlaps any of them, it
+    // also overlaps `a`.
     const bool overlap = !a.return_ns || b.invoke_ns < *a.return_ns;
     if (overlap && (found.reason.empty() || std::max(longest, position) < found.last())) {
       found = {longest, position, overlap_reason(a, b)};

@@ -92,7 +92,8 @@ class Picture {
   // Chooses the x-coordinates for a line that connects the operations' bars in the order in which
   // the operations took effect. The line must touch each bar without running backwards in time.
   void place_path() {
-    // Find the earliest point at which the line can touch each bar.
+    // Each operation is drawn as a bar, and one line visits the bars from left to right. First find
+    // the leftmost x-coordinate at which the line can visit each bar.
     int64_t earliest = 0;
     int64_t value = options_.initial;
     for (const size_t index : segment_.path) {
@@ -102,7 +103,8 @@ class Picture {
       if (op.status == Operation::Status::kUnknown) value += op.delta;
       steps_.push_back({index, earliest, value});
     }
-    // Find the latest such point, and take the middle between the two.
+    // Going backwards, find the rightmost x-coordinate at which each operation can have taken
+    // effect. step->x holds the leftmost one so far; move it to the middle between the two.
     int64_t latest = axis_.width();
     for (auto step = steps_.rbegin(); step != steps_.rend(); ++step) {
       latest = std::min(latest, axis_.effect_end_of(history_[step->index]));

@@ -68,9 +68,9 @@ uint64_t Axis::median_distance() const {
 }
 
 void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
-  // ending[i] lists the operations that return at the time places_[i].time. Each operation is drawn
-  // as a bar with a label inside. The code below uses these lists to move places_[i] far enough to
-  // the right for the labels to fit.
+  // ending[i] lists the operations that return at the i-th point of the time axis. Their bars end
+  // there, so this point must be drawn far enough to the right for their labels to fit into the
+  // bars.
   std::vector<std::vector<size_t>> ending(places_.size());
   // The space to reserve at the right edge for the labels of operations that never returned.
   int64_t tail = 0;
@@ -95,11 +95,12 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
     for (const size_t index : ending[i]) {
       const int64_t needed = begin_of(history[index]) + label_width(history[index]);
       places_[i].end = std::max(places_[i].end, needed);
-      // Skip an operation that took no time. The push below would move its own start too, and leave
-      // no room for its label.
+      // The bar of an operation that took no time both begins and ends at places_[i]. Do not move
+      // `begin` to the right for such a bar, or no room would be left for its label.
       if (invoke_of(history[index]) != places_[i].time) {
-        // This bar may have been widened to fit its label. Push the bars that start at this moment
-        // to the right, so that they do not appear to overlap it.
+        // A bar that ends at places_[i] reaches to `needed`, so that its label fits. Bars that
+        // begin at the same time must not begin further left, or the operations would appear to
+        // overlap.
         places_[i].begin = std::max(places_[i].begin, needed);
       }
     }

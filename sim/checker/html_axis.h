@@ -20,8 +20,9 @@ class Axis {
     // Each operation is drawn as a bar. If an operation is invoked at `time`, its bar begins at
     // this x-coordinate, in pixels.
     int64_t begin;
-    // If an operation returns at `time`, its bar ends at this x-coordinate, in pixels. The value
-    // equals `begin`, unless an operation that took no time needs room for its label here.
+    // The x-coordinate, in pixels, at which the bars of operations that return at this time end.
+    // Other bars begin at the same x, unless an operation that took no time needs room for its
+    // label in between.
     int64_t end;
   };
 

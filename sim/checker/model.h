@@ -38,15 +38,17 @@ struct Completed {
 
 // An increment that the server rejected, because the new value would have been out of bounds.
 struct Rejected {
-  // The increment would have succeeded at any value in this inclusive range, so the counter must
-  // have been outside it. For example, "add 1, but do not exceed 10" has forbidden_high == 9.
+  // The increment would have succeeded at any counter value in this inclusive range. It was
+  // rejected, so the checker must rule these values out. For example, "add 1, but do not exceed 10"
+  // has forbidden_high == 9.
   int64_t forbidden_low;
   int64_t forbidden_high;
   int64_t invoke;
   int64_t ret;
   uint32_t index;  // position in the history
 
-  // Returns true if the increment would have been rejected at every value of the counter.
+  // Returns true if the rejection rules out no counter value, because the increment would have been
+  // rejected at every value.
   bool forbids_nothing() const { return forbidden_low > forbidden_high; }
   bool admits(int64_t value) const { return value < forbidden_low || value > forbidden_high; }
 };

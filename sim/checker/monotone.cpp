@@ -135,15 +135,15 @@ bool MonotoneSolver::sweep() {
 // `*next_late`, and lowers `*next_late` for each element that it has handled.
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
   const bool at_end = gap.item == item_count_;
-  // Skip the refusals which show that the counter had reached at least the end of the gap. The
-  // caller already requires that by `limit`, and none of them returned earlier.
+  // A refused increment proves that the counter had reached high + 1 when it returned. Skip those
+  // that prove gap.to or more: the caller already requires gap.to by the same time or earlier.
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;
   }
   while (*next_late > 0 && refusals_[late_[*next_late - 1]].high >= gap.from) {
     const Refusal& refusal = refusals_[late_[--*next_late]];
-    // Skip a refusal that tells us nothing new. If we already know that the counter had reached 7
-    // by time 10, there is no need to record that it had reached 5 by time 20.
+    // A refused increment proves that the counter had reached some value when it returned. Skip it
+    // if that is nothing new: "7 by time 10" already implies "5 by time 20".
     if (refusal.ret >= limit && !stages_.empty()) continue;
     limit = refusal.ret;
     // Record how high the counter must have been when the refusal returned. For example, "add 1,
@@ -166,9 +166,9 @@ void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) 
 Answer MonotoneSolver::plan_stages() {
   size_t next_late = late_.size();
   const uint64_t top = height_after(item_count_);
-  // A refusal can show that unanswered increments raised the counter after the last successful
-  // operation. For example, that operation returned 5, but "add 1, but do not exceed 8" was
-  // refused.
+  // Suppose that the last successful operation returned 5, but "add 1, but do not exceed 8" was
+  // refused. The counter must then have reached 8, so unanswered increments must have raised it
+  // further.
   if (!late_.empty() && refusals_[late_.back()].high >= top) {
     const uint64_t goal = refusals_[late_.back()].high + 1;
     uint64_t ceiling = goal;
@@ -200,20 +200,24 @@ Answer MonotoneSolver::plan_stages() {
   return check_bounds();
 }
 
-// Returns kOk if this algorithm can handle the bounds of the unanswered increments, such as "not
-// above 10". Otherwise returns kNotApplicable, and the slower search in search.h takes over.
+// An increment can limit the counter's new value, as in "add 1, but do not exceed 10". Returns kOk
+// if this algorithm can handle the limits of the unanswered increments. Otherwise returns
+// kNotApplicable, and the slower search in search.h takes over.
 Answer MonotoneSolver::check_bounds() const {
   if (stages_.empty() || pool_.empty()) return Answer::kOk;
-  // The algorithm ignores lower bounds, so the counter must always be high enough for them.
+  // This algorithm ignores conditions such as "add 1 only if the result is at least 5". So give up
+  // if such a condition could have stopped an unanswered increment.
   if (!pool_lower_harmless_) return Answer::kNotApplicable;
-  // The algorithm treats all increments as if they had the same upper bound. So the upper bounds
-  // must be too high to matter, or all be equal.
+  // Increments may have a condition such as "do not exceed 10". This algorithm applies only if no
+  // unexplained rise of the counter goes beyond such a limit, or if all unanswered increments have
+  // the same limit.
   if (gaps_.empty() || gaps_.back().to <= pool_upper_min_) return Answer::kOk;
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 
-// Finds unanswered increments that add up to each jump in stages_, and stores them in filling_. If
-// no choice works, or if the budget runs out, writes the reason to why_.
+// Chooses unanswered increments that account for the rises of the counter that no successful
+// operation caused, and stores them in filling_. If no choice works, or if the budget runs out,
+// writes the reason to why_.
 Answer MonotoneSolver::fill() {
   if (stages_.empty()) return Answer::kOk;
   // Look for a simple violation first. Suppose that the counter jumped from 5 to 12, but that every
@@ -238,8 +242,8 @@ Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& bud
                                    Filling& filling, FillFailure& failure) const {
   // The fast algorithm needs deltas that divide one another, such as 1, 10 and 100.
   if (is_divisibility_chain(pool_)) return fill_chain(stages, pool_, budget, filling, failure);
-  // The other algorithm accepts any deltas, but must know the exact size of every jump. It can
-  // handle "from 5 to 8", but not "from 5 to at least 8".
+  // fill_any() can combine increments of any size, but each stage must say exactly how far the
+  // counter rose. It can handle "from 5 to 8", but not "from 5 to at least 8".
   const bool all_exact = std::all_of(stages.begin(), stages.end(),
                                      [](const Stage& stage) { return stage.is_exact(); });
   if (!all_exact) return Answer::kNotApplicable;

@@ -75,8 +75,9 @@ bool MonotoneSolver::explain_never_reached(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(item(p).index);
-  // The message below shows only that the counter was not too high for the increment. So these two
-  // operations alone prove the violation only if the counter was never too low either.
+  // An increment is refused if the counter is too low or too high for it. Operation `p` rules out
+  // only "too high". So it contradicts the refusal on its own only if the initial value rules out
+  // "too low".
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
@@ -90,8 +91,9 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
 void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
   why_.blame(refusal.index);
   std::string proof;
-  // Look for an operation that proves this. `below` is the position of the first successful
-  // operation that left the counter high enough, or item_count_ if there is none.
+  // Look for an operation that had already returned a value high enough for the refused increment
+  // when that increment was invoked. The operations before position `below` left the counter too
+  // low.
   for (uint32_t p = below; p < item_count_ && proof.empty(); ++p) {
     if (item(p).ret >= refusal.invoke) continue;
     why_.blame(item(p).index);
@@ -114,8 +116,8 @@ void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below)
       proof.empty() ? "it must have been" : proof);
 }
 
-// Returns the part of an error message that says how we know that the counter made the jump
-// `stage`. For a jump from 5 to 8, this might be "<a read> starts from 8".
+// Returns a phrase for an error message that says why the counter must have reached the value that
+// `stage` requires. For example, it names a read that returned this value.
 std::string MonotoneSolver::explain_goal(const Stage& stage) {
   if (stage.is_exact() && stage.item < item_count_) {
     why_.blame(item(stage.item).index);
@@ -130,16 +132,18 @@ std::string MonotoneSolver::explain_goal(const Stage& stage) {
   return fmt::format("the value {} must be reached", value_at(stage.low));
 }
 
-// Returns the part of an error message that says where the counter's value before the jump `stage`
-// comes from. This is normally the last successful operation before the jump.
+// `stage` is a rise of the counter that no successful operation caused. For an error message, this
+// function names the last successful operation before the rise, or returns "its starting value" if
+// there is none.
 std::string MonotoneSolver::explain_from(const Stage& stage) {
   if (stage.item == 0) return "its starting value";
   why_.blame(item(stage.item - 1).index);
   return words(item(stage.item - 1).index);
 }
 
-// Returns the part of an error message that gives the deadline for the jump `stage`, such as
-// " before <a read> returned" (with a leading space). The text is empty if there is no deadline.
+// Returns a phrase for an error message that says by when the counter must have reached the value
+// that `stage` requires, such as " by time 100" (with a leading space). The phrase is empty if any
+// time will do.
 std::string MonotoneSolver::explain_limit(const Stage& stage) {
   if (stage.limit == kTimeMax) return {};
   for (uint32_t p = stage.item; p < item_count_; ++p) {
@@ -178,8 +182,9 @@ uint32_t MonotoneSolver::first_stage_to_fail(uint32_t last) const {
   return 0;
 }
 
-// Explains a jump that no combination of unanswered increments adds up to, such as from 5 to 8 when
-// each of them adds 2. The text lists these increments.
+// Writes the error message for a change of the counter that the unanswered increments cannot have
+// caused, and lists them. For example, the counter rose from 5 to 8, but every unanswered increment
+// adds 2.
 void MonotoneSolver::explain_fill(const FillFailure& failure) {
   const Stage& stage = stages_[failure.stage];
   const uint32_t first = first_stage_to_fail(failure.stage);

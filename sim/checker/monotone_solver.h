@@ -22,8 +22,9 @@ struct Refusal {
   // - kLate: the counter was already too high.
   // - kFree: no assumption is needed, because the increment could never have succeeded.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
-  // The increment would have succeeded at any counter value from `low` to `high`, so the counter
-  // must have been outside this range. Both are converted by MonotoneSolver::height().
+  // The increment would have succeeded at any counter value from `low` to `high`. It was refused,
+  // so the counter was outside this range. Both values are stored as unsigned numbers (see
+  // MonotoneSolver::height()).
   uint64_t low;
   uint64_t high;
   int64_t invoke;
@@ -80,8 +81,9 @@ class MonotoneSolver {
   const Completed& item(uint32_t p) const { return ops_.completed[keys_[p].slot]; }
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(item(p).post); }
-  // Applies height() to the value that the counter has after the first `count` successful
-  // operations, and returns the result. If `count` is 0, the counter's initial value is used.
+  // Returns the counter's value after the first `count` successful operations, or its initial value
+  // if `count` is 0. The result is a height: the value as an unsigned number, mirrored if the
+  // counter falls.
   uint64_t height_after(uint32_t count) const { return count == 0 ? initial_ : post(count - 1); }
   std::string words(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return upside_down_ ? "falls" : "grows"; }
@@ -130,9 +132,9 @@ class MonotoneSolver {
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // The lowest and the highest upper bound in pool_, converted by height(). The solver ignores
-  // bounds when it picks increments, so it first checks with these numbers that no bound could be
-  // exceeded.
+  // Each unanswered increment may limit the counter, as in "do not exceed 10". These are the lowest
+  // and the highest such limit, as unsigned numbers (see height()). The solver uses them to check
+  // in advance that it may ignore the limits.
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
   // True if even the counter's initial value is high enough for every increment in pool_. The

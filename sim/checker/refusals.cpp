@@ -13,7 +13,7 @@ namespace tally::sim::checker {
 
 // Returns the position of the first successful operation that left the counter at `h` or above, or
 // item_count_ if there is none.
-// REQUIRES: `h` has been converted by height().
+// REQUIRES: `h` is a counter value in the unsigned form that height() returns.
 uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   uint32_t low = 0;
   uint32_t high = item_count_;
@@ -82,9 +82,9 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_.size();
-  // Lowers `deadline` to the earliest return of any refusal that proves that the counter had passed
-  // the height `h`. For example, a refusal of "add 1, but do not exceed 10" proves that it had
-  // passed 9.
+  // If "add 1, but do not exceed 10" is refused, the counter had reached 10 by the time of the
+  // answer. This function lowers `deadline` to the time of the first such answer that proves a
+  // value above `h`.
   auto take_thresholds_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_[--next]];
@@ -97,23 +97,26 @@ bool MonotoneSolver::compute_deadlines() {
   take_thresholds_above(height_after(item_count_));
   deadlines_[item_count_] = deadline;
   for (uint32_t p = item_count_; p-- > 0;) {
-    // The counter only grows. So operation `p` took effect before every refusal that proves a
-    // higher value than the one that `p` started from.
+    // Operation `p` started from the value pre(p), and the counter only grows. If an increment was
+    // refused because the counter was beyond this value, `p` must have taken effect before that
+    // refusal returned.
     take_thresholds_above(pre(p));
     if (item(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
-    // The operations that come before `p` by value must also have taken effect when `p` returned.
+    // The counter only grows, so all operations that saw a lower value than `p` took effect before
+    // `p` returned.
     deadline = std::min(deadline, item(p).ret);
-    // If the counter jumped from 5 to 9 just before `p`, the call above skipped a refusal that
-    // proves only the value 7. But that refusal still sets a deadline for the operations before the
-    // jump.
+    // Suppose that the previous operation left 5, `p` started from 9, and "add 1, but do not exceed
+    // 7" was refused. The counter had then reached 7, so the previous operation took effect before
+    // this refusal returned.
     take_thresholds_above(height_after(p));
     deadlines_[p] = deadline;
   }
   return true;
 }
 
-// Decides whether each increment was refused because the growing counter was still too low or
-// already too high, and stores the decision in Refusal::choice.
+// An increment such as "add 1 if the result is from 5 to 10" is refused if the counter is too low
+// or too high. This function decides which reason applies to each refused increment, and sets
+// Refusal::choice.
 Answer MonotoneSolver::settle_refusals() {
   if (refusals_.empty()) return Answer::kOk;
   for (;;) {
@@ -123,11 +126,12 @@ Answer MonotoneSolver::settle_refusals() {
       if (refusal.choice != Refusal::Choice::kEarly) continue;
       const uint32_t below = refusal.low == 0 ? 0 : first_at_or_above(refusal.low);
       if (refusal.invoke <= deadlines_[below]) continue;
-      // With unanswered increments, this case is too hard for the fast algorithm. The slower search
+      // The refused increment came too late to find the counter too low. If there are unanswered
+      // increments (pool_), this algorithm cannot work out the consequences, so the slower search
       // in search.h must decide.
       if (!pool_.empty()) return Answer::kNotApplicable;
-      // The counter was no longer too low. If it cannot have been too high either, the refusal was
-      // wrong.
+      // When the refused increment was invoked, the counter was already high enough for it. If no
+      // value is too high for it either (kHeightMax), it should have succeeded.
       if (refusal.high == kHeightMax) {
         explain_never_early(refusal, below);
         return Answer::kViolation;
@@ -162,9 +166,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // Only a bug in the solver can make this true: some operation must have raised the counter high
-    // enough for this refusal. Skipping is safe, because verify_linearization() rejects a wrong
-    // order.
+    // The increment was refused because the counter was too high for it, so some operation must
+    // have raised the counter that far. If none did, the solver has a bug. Skipping is safe,
+    // because verify_linearization() rejects a wrong order.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);
@@ -179,8 +183,8 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   struct Place {
     int64_t time;
     uint32_t index;
-    // True if the increment goes after the operations that have the same time, and false if it goes
-    // before them.
+    // Breaks ties in the final order of the operations. If other operations take effect exactly at
+    // `time`, true puts the refused increment after them, and false puts it before them.
     bool behind;
   };
   std::vector<Place> places;

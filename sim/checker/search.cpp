@@ -136,7 +136,8 @@ class Search {
   // the counter's value, such as +2 and +3 for a jump of 5.
   uint64_t several_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
-    // Every operation that could come next is tried with every kind of unanswered increment.
+    // The work grows with the number of pairs of a possible next operation and a kind of unanswered
+    // increment. Checking kPairsPerState such pairs counts as one search step.
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
@@ -150,7 +151,8 @@ class Search {
     forget_trails(final_);
     forget_trails(layer_);
     final_depth_ = depth;
-    // The search never backtracks beyond this point, so it no longer needs the earlier positions.
+    // The search will never undo the operations that it has ordered so far. So delete the copies of
+    // its earlier progress that it saved for backtracking.
     while (!snapshots_.empty()) drop_last_snapshot();
   }
 
@@ -205,8 +207,8 @@ class Search {
         complete = complete && layer_.states.size() <= width;
         space_.cut(layer_, width);
         ++depth;
-        // Keeping many states is slow, so go back to a few once the search is past the point where
-        // it got stuck.
+        // After a dead end, each retry keeps more alternative orders of the operations, which is
+        // slow. Once the search is past the dead end, reset the retry count to make it fast again.
         if (depth > trouble_depth) attempt_count = 0;
         tidy_up();
         continue;
@@ -259,15 +261,19 @@ class Search {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
     }
-    // If no snapshot is old enough, go back to the last state that is known to be correct.
+    // If the search has no saved position far enough back, it undoes all its uncertain choices. It
+    // restarts from final_, the point that every valid order of the operations must pass through.
     const bool to_final = snapshots_.empty();
     space_.copy(to_final ? final_ : snapshots_.back().layer, layer_);
     *depth = to_final ? final_depth_ : snapshots_.back().depth;
     *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
   }
 
-  // Extends the states in layer_ by one step, and writes the results to next_layer_. Returns false
-  // if the checker has reached its limit on work or memory.
+  // Extends each partial order of operations in layer_ by one successful increment, and writes the
+  // results to next_layer_. Returns false if the checker reaches its limit on work or memory.
+  // - `width`: how many of the results the caller will keep.
+  // - `several`: if true, always try to explain a jump of the counter by a sum of unanswered
+  //   increments. If false, try such sums only as a last resort.
   bool expand_beam(size_t width, bool several) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -298,8 +304,9 @@ class Search {
     return true;
   }
 
-  // Returns the highest State::spent_count among the `width` states in `layer` that have used the
-  // fewest unanswered increments. Returns UINT32_MAX if there are fewer than `width` states.
+  // Counts how many unanswered increments each search state in `layer` has used, and returns the
+  // `width`-th smallest count. For the counts 0, 2, 5 and a `width` of 2, the result is 2. Returns
+  // UINT32_MAX if there are fewer than `width` states.
   uint32_t spent_cap_of(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
     spent_counts_.clear();
@@ -315,8 +322,8 @@ class Search {
     space_.free(layer_);
     space_.free(next_layer_);
     space_.set_full(false);
-    // The beam search may already have settled the order of the first operations, so continue from
-    // there.
+    // The fast search, which ran first, may have found a point that every valid order of the
+    // operations must pass through. Continue from that point (final_), to avoid repeating the work.
     space_.copy(final_, layer_);
     forget_trails(layer_);
     size_t depth = final_depth_;
@@ -349,7 +356,8 @@ class Search {
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {
-      // A state has applied all answered operations that returned before its `limit`.
+      // `limit` is the time up to which a search state has put all answered operations in order. So
+      // the state with the highest `limit` has come furthest.
       if (state.limit > best->limit) best = &state;
     }
     return *best;
@@ -474,8 +482,9 @@ class Search {
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
-  // The single state up to which the order of the operations is final, and already written to the
-  // result. The search has ruled out all alternatives, so it never backtracks beyond this state.
+  // The point in the search that every valid order of the operations must pass through, stored as a
+  // Layer with one state. The operations before this point are already in the result, and are never
+  // undone.
   Layer final_;
   size_t final_depth_ = 0;
   Layer layer_;

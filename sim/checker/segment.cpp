@@ -6,9 +6,9 @@
 namespace tally::sim {
 namespace {
 
-// Limits how many operations are drawn in the picture of a history. There is one exception: if the
-// history has no violation, operations without an effect may fill the picture up to twice this
-// number.
+// Limits how many operations are drawn in the picture of a history. The picture of a correct
+// history may add failed requests and other operations that had no effect, up to twice this number
+// in total.
 constexpr size_t kShownMax = 300;
 // Limits the size of the picture of a history that is not linearizable. Around each operation that
 // is involved in the violation, at most this many earlier and this many later operations are drawn.

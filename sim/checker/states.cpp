@@ -22,8 +22,9 @@ constexpr size_t kUnhashedMax = 16;
 
 // Returns a hash of a search state, for finding duplicates quickly.
 uint64_t hash_frontier(const State& state, const uint32_t* pending, size_t pending_count) {
-  // Increments with an unknown outcome are left out on purpose. States that differ only in those
-  // increments then get the same hash, so that is_surpassed() can find and compare them.
+  // The hash ignores which unanswered increments a state has used. States that differ only in this
+  // way must get the same hash, so that the search can compare them and avoid adding a redundant
+  // one.
   const uint64_t seed = static_cast<uint64_t>(state.value) * 0x9E3779B97F4A7C15U + state.next;
   return XXH3_64bits_withSeed(pending, pending_count * sizeof(uint32_t), seed);
 }
@@ -111,8 +112,8 @@ void StateSpace::make_start(Layer& layer) {
   scratch_used_.assign(classes_.size(), 0);
   trail_begin_ = 0;
   limit_holds_ = false;
-  // Apply the reads and rejected increments that can come first and fit the initial value. They
-  // change nothing, so it never helps to postpone them.
+  // Begin the order of operations with those that need no change of the counter, such as an early
+  // read that returned the initial value. Postponing them would never help.
   settle();
   add_scratch(layer, 0);
 }
@@ -141,11 +142,11 @@ void StateSpace::enable() {
   }
 }
 
-// Applies the reads and rejected increments in scratch_pending_ that agree with the counter's
-// current value. Returns true if there were any.
+// Appends to the order that is being built every pending read or rejected increment whose answer is
+// correct at the counter's current value. Returns true if there were any.
 //
-// If it returns false, scratch_candidates_ lists the successful increments that start from this
-// value.
+// After a call that returns false, scratch_candidates_ lists the successful increments that can
+// come next. For example, an increment from 5 to 7 can come next only if the counter is 5.
 bool StateSpace::take_observers() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
@@ -190,8 +191,8 @@ void StateSpace::take_increment(uint32_t p) {
 // - The counter has the same value.
 // - The same operations have taken effect. Increments with an unknown outcome are not compared.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
-  // Comparing `lateness` is only a shortcut. This field adds up the return times of the successful
-  // increments that have taken effect. So if the two sums differ, the states cannot match.
+  // For speed, compare `lateness` first. It is computed from the successful increments that have
+  // taken effect, so it acts as a checksum: if it differs, the states cannot match.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
@@ -333,28 +334,28 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   trail_begin_ = static_cast<uint32_t>(trail_ops_.size());
 }
 
-// Returns true if one more unanswered increment from the group classes_[c] can take effect in
-// layer.states[s], while the counter is `value`.
+// Returns true if the search state layer.states[s] can use one more of the identical unanswered
+// increments in classes_[c]. `value` is the counter's value just before that increment, which must
+// not take the counter out of bounds.
 bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const AmbiguousClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
-  // The group needs an unused increment that is not waiting for an earlier operation, and the new
-  // value must be within the client's bounds.
+  // Check three things: one of these identical increments is still unused, it need not wait for an
+  // earlier operation, and its result is within the bounds that the client set.
   return used < cls.invokes.size() && cls.invokes[used] <= layer.states[s].limit &&
          cls.admits(value);
 }
 
-// Lets one increment with an unknown outcome take effect in the search state that is being built.
-// classes_[c] is a group of identical increments. The function takes the oldest one that has not
-// taken effect yet.
+// Appends an unanswered increment to the order of operations that is being built. Of the identical
+// increments in classes_[c], it takes the earliest one that this order does not contain yet.
 void StateSpace::use(size_t c) {
   push_trail_op(classes_[c].indexes[scratch_used_[c]++]);
   scratch_.value += classes_[c].delta;
   ++scratch_.spent_count;
 }
 
-// Returns the range [first, last) of the groups in classes_ that have this `delta`. There can be
-// none, or several with different bounds.
+// Returns the range [first, last) of the elements of classes_ whose increments add `delta`. Several
+// elements can match, such as "add 2, up to 10" and "add 2, up to 50". The range may be empty.
 std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
   const auto low = std::lower_bound(
       classes_.begin(), classes_.end(), delta,
@@ -365,8 +366,9 @@ std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
           static_cast<size_t>(high - classes_.begin())};
 }
 
-// Returns true if the increments `other` and `p` make the same change, such as from 5 to 7, and
-// `other` was answered first. The search then need not try `p` first (see expand_completed()).
+// Returns true if the increments ops_[other] and ops_[p] make the same change, such as from 5 to 7,
+// and ops_[other] was answered earlier. If both could come next, the search needs to try only
+// ops_[other], because two such increments can swap places.
 bool StateSpace::covers(uint32_t other, uint32_t p) const {
   const SearchOp& x = ops_[other];
   const SearchOp& y = ops_[p];
@@ -378,9 +380,8 @@ void StateSpace::expand_completed(const Layer& layer, size_t s, Layer& next) {
   const State& state = layer.states[s];
   const uint32_t* pending = layer.pending.data() + state.pending_begin;
   const uint32_t* candidates = layer.candidates.data() + state.candidate_begin;
-  // If several increments make the same change, try only the one that was answered first. This
-  // loses no solution: a valid order that begins with another one stays valid if the two swap
-  // places.
+  // Suppose that increments A and B both take the counter from 5 to 7, and A was answered earlier.
+  // Then try only A. This loses no solution: wherever B before A is valid, A before B is valid too.
   best_.clear();
   for (uint32_t c = 0; c < state.candidate_count; ++c) {
     const uint32_t i = candidates[c];
@@ -409,7 +410,8 @@ void StateSpace::expand_closure(Layer& layer, size_t s) {
     extra_work_ += classes_.size() + scratch_pending_.size();
     use(c);
     settle();
-    // The new state stays in this layer, because only a successful increment leads to the next one.
+    // A layer holds the search states with the same number of successful increments. An unanswered
+    // increment does not change that number, so the new state goes into the same layer.
     add_scratch(layer, parent);
   }
 }
@@ -439,8 +441,8 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   const State state = layer.states[s];
   for (size_t i = 0; i < state.pending_count; ++i) {
     const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
-    // A rejected increment reveals no exact value, so it is left to expand_closure(). An operation
-    // that saw the counter's current value needs no explanation.
+    // Skip the operation if it gives unanswered increments no new value to aim for: a rejected
+    // increment reports no exact value, and an operation that saw the current value already fits.
     if (op.kind == SearchOp::Kind::kRejected || op.pre == state.value) continue;
     // Look for unanswered increments that bring the counter to op.pre, the value that `op` saw.
     const auto [low, high] = classes_of(__int128{op.pre} - state.value);
@@ -460,13 +462,14 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   }
 }
 
-// Tries to explain the value that an operation saw by a sum of unanswered increments, such as 2+2+2
-// or 1+5 for a jump from 3 to 9. Adds a new state for each sum that works.
+// Looks for several unanswered increments that together bring the counter to the value that an
+// operation saw. If the counter is 3 and a read returned 9, then 3+2+2+2 or 3+1+5 would work. Adds
+// a new search state for each combination that it finds.
 void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
   const State state = layer.states[s];
-  // The operation to explain is number `i` among those that may come next in this state.
+  // `i` is a position in this state's list of operations that may come next.
   const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
   const __int128 missing = __int128{op.pre} - state.value;
   for (size_t c = 0; c < classes_.size(); ++c) {
@@ -482,12 +485,13 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   }
 }
 
-// Creates a state from layer.states[s] by applying the unanswered increments in `batch`, and then
-// the operation whose answer they explain. For example, a +2 lets a read return 5 after the counter
-// was 3.
+// Adds a search state that continues layer.states[s] with the unanswered increments in `batch`,
+// followed by one answered operation. For example, if the counter is 3, an unanswered +2 can be
+// followed by a read that returned 5.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
-  // The explained operation is number `i` among those that may come next in this state.
+  // `i` is a position in this state's list of operations that may come next. `p` is the position of
+  // the same operation in ops_.
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
   const bool is_increment = ops_[p].kind == SearchOp::Kind::kIncrement;
   load_scratch(layer, s, is_increment ? i : kNone);
@@ -584,8 +588,9 @@ void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
   for (const Layer* layer : layers) {
     for (const State& state : layer->states) places[state.trail] = 1;
   }
-  // A trail links to a parent for its earlier operations, so mark the ancestors too. Parents come
-  // before their children in trails_, so one backward pass finds them all.
+  // Each trail (a list of operations) stores only what it adds to its parent trail. So if a trail
+  // is marked to be kept, mark its parent too. Parents come first in trails_, so one backward pass
+  // reaches all ancestors.
   for (size_t t = trails_.size(); t-- > 1;) {
     if (places[t] != 0) places[trails_[t].parent] = 1;
   }

@@ -52,9 +52,10 @@ struct SearchOp {
   uint32_t index;  // position in the history
   Kind kind;
 
-  // Returns true if this operation changes nothing, and its answer is correct for a counter at
-  // `value`. That is a read that returned `value`, or a rejected increment that would go out of
-  // bounds.
+  // Returns true in two cases, in which this operation could have seen the counter at `value`
+  // without changing it:
+  // - It is a read that returned `value`.
+  // - It is a rejected increment, and adding it to `value` would indeed go out of bounds.
   bool observes(int64_t value) const {
     if (kind == Kind::kGet) return pre == value;
     return kind == Kind::kRejected && (value < pre || value > post);
@@ -91,12 +92,12 @@ struct AmbiguousClass {
 // The `_begin` and `_count` fields say which part of each vector belongs to this state.
 struct State {
   int64_t value = 0;
-  // The earliest return time among the answered operations that have not taken effect yet. An
-  // operation that was invoked after this time must wait for the one that returned then.
+  // The time up to which the search has put all answered operations in order: the earliest return
+  // time among the remaining ones. An operation that was invoked after this time cannot come next.
   int64_t limit = 0;
-  // The sum of the return times of the successful increments that have taken effect, scaled down to
-  // prevent an overflow. The search prefers a low sum: the urgent increments are then done, which
-  // makes the rest easier to order.
+  // The sum of the return times of the successful increments ordered so far, scaled down to prevent
+  // an overflow. The search prefers states with a low sum, because an increment that returned early
+  // blocks more operations until it is ordered.
   uint64_t lateness = 0;
   // The position in StateSpace::ops() of the first operation that was invoked after `limit`. The
   // list is sorted by invocation time, so this operation and all later ones must still wait.
@@ -119,11 +120,12 @@ struct Layer {
   // For each state, the operations that could take effect next, as positions in StateSpace::ops().
   // The lists of all states are stored one after another.
   std::vector<uint32_t> pending;
-  // For each state, the pending successful increments that start from the counter's current value.
-  // Each is stored as a position in that state's part of `pending`.
+  // For each state, the successful increments that can come next, such as one from 5 to 7 if the
+  // counter is 5. Each is stored as an offset from State::pending_begin in the vector `pending`.
   std::vector<uint32_t> candidates;
-  // How many unanswered increments of each AmbiguousClass have taken effect in each state. The
-  // table is stored row by row, with one row for each state.
+  // Counts the unanswered increments that each search state has used. This table has one row per
+  // state, and one column per kind of increment, such as "add 2, up to 10". It is stored row by
+  // row.
   std::vector<uint32_t> used;
   // A hash table for finding duplicates among `states`, once there are too many to compare one by
   // one. Each slot holds a position in `states` plus 1, or 0 if it is free.
@@ -156,7 +158,8 @@ class StateSpace {
   // comparing long lists, that was done since the last call.
   uint64_t take_extra_work();
 
-  // The default for set_variant_count_max(). The exhaustive search needs all variants of a state.
+  // Pass this to set_variant_count_max() to turn its limit off, which is also the default. An
+  // exhaustive search must run without that limit, or it could miss a solution.
   static constexpr size_t kNoLimit = ~size_t{0};
   // Limits how many variants of one state are kept, because there can be very many. Variants
   // explain the same answers by different unanswered increments, such as +2 and +3 instead of +5.
@@ -225,7 +228,8 @@ class StateSpace {
     // The batch begins with `first_count` identical increments from classes_[first_class].
     size_t first_class;
     uint32_t first_count;
-    // One increment from classes_[second_class] follows, unless this field is kNone.
+    // If the batch ends with one increment of a different kind, such as the +5 in "+2, +5", this is
+    // the position of that kind in classes_. Otherwise, it is kNone.
     size_t second_class;
   };
 
@@ -276,13 +280,13 @@ class StateSpace {
   // The search builds each new State here, before it stores the State in a Layer. The vectors below
   // whose names begin with scratch_ belong to this State too.
   State scratch_;
-  // True if scratch_.limit, the earliest return time in scratch_pending_, is up to date. This saves
-  // enable() a long loop. Whoever removes the operation with that return time must clear the flag.
+  // scratch_.limit caches the earliest return time among the pending operations, which is slow to
+  // recompute. This flag is true while the cached time is valid. Code that removes the operation
+  // with that return time must clear the flag.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
-  // The successful increments that may take effect next in the State that is being built. Each is
-  // stored as a position in the vector above. Only the first scratch_.candidate_count elements are
-  // valid.
+  // The successful increments that can come next in the order that is being built, as positions in
+  // scratch_pending_. Only the first scratch_.candidate_count elements are valid.
   std::vector<uint32_t> scratch_candidates_;
   std::vector<uint32_t> scratch_used_;
   // Temporary buffers. They are members only so that their memory is reused between calls.

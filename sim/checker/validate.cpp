@@ -117,7 +117,8 @@ std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size
     if (history[before].client != history[after].client) continue;
     if (!ends_lane(before) && end_of(before) <= history[after].invoke_ns) continue;
     const std::pair<size_t, size_t> found{std::max(before, after), std::min(before, after)};
-    // Report the error that appears first in the history: prefer (7, 3) to (9, 1).
+    // If several pairs of operations overlap, report the pair that a reader of the history would
+    // notice first: the one whose later operation has the lowest position.
     if (found.first < first.first) first = found;
   }
   return first;

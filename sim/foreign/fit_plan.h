@@ -13,8 +13,9 @@ bool is_allowed(const System& system, FaultKind kind);
 // Adapts `params` to the system under test. Switches off the kinds of faults that the system does
 // not allow. Also calls System::adjust(), in which the system can change any other parameter.
 void fit_params(const System& system, Params& params);
-// Returns the default parameters for the system that `run` tests. They cause no faults, and apply
-// wherever a scenario sets no value.
+// Returns the defaults for parameters that a scenario does not set. They describe a run without
+// faults, and are adapted to the system under test. `run` is used only to find out which system
+// that is.
 Params calm_params_for(const Params& run);
 // Adapts a random fault plan to `system`. Removes the faults that the system does not allow, and
 // replaces triggers that work only with Tally.

@@ -30,7 +30,8 @@ struct SystemMessage {
   // The kind of the message, such as "Prepare". A scenario can use this name to lose or delay only
   // these messages.
   //
-  // Diagrams use Tally's styles for names that occur in MessageType, such as "HEARTBEAT".
+  // If Tally has a MessageType of the same name, such as "HEARTBEAT", pictures of the run draw the
+  // message like one of that type.
   std::string name = "message";
   // A description of the message for the trace. If it is empty, the trace shows the field `name`
   // instead.

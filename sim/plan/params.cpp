@@ -131,9 +131,9 @@ void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& wo
                                   swarm.one_of("workload.session_timeout_ms", {3, 20, 1000}));
   workload.set_session_idle_ms(swarm.one_of(
       "workload.session_idle_ms", {workload.session_timeout_ms() / 2, 100'000'000, 100'000'000}));
-  // Allow a tight limit on sessions only if they expire quickly. A client that repeats its request
-  // for a session can get an extra one, and these unused sessions would otherwise soon reach the
-  // limit.
+  // A client that retries opening a session can leave an unused session behind, which counts
+  // against the session limit until it expires. So allow a limit as low as two per client only if
+  // sessions expire quickly.
   const int64_t few =
       workload.session_timeout_ms() <= 20 * election_ms ? 2 * workload.clients() : 1000;
   workload.set_sessions_max(swarm.one_of("workload.sessions_max", {few, 1000, 1000}));
@@ -242,8 +242,9 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   faults.set_transfer(1);
   faults.set_aimed_percent(50);
   Params::Raft& raft = *params.mutable_raft();
-  // The first leader must have deleted the old entries, while the next leader still has them. So
-  // turn off automatic snapshots, and let TAKE_SNAPSHOT faults compact the logs of single nodes.
+  // This test needs one leader that has deleted its old log entries, and a later leader that still
+  // has them. So turn off automatic snapshots, and let TAKE_SNAPSHOT faults compact the logs of
+  // individual nodes.
   raft.set_snapshot_bytes(1'000'000'000);
   raft.set_snapshot_interval_ms(100'000 * election_ms);
   raft.set_kept_log_bytes(0);
@@ -336,12 +337,11 @@ Params draw_params(uint64_t seed) {
       entry_capacity(params) / 3, 20, swarm.one_of("workload.think_us_max", {400, 1000, 2500}));
   const int64_t lanes = workload.clients() * workload.pipeline();
   workload.set_think_us_max(2 * params.duration_ms() * 1000 * lanes / operations);
-  // Make the clients wait long enough before they repeat a request. The cluster needs time to
-  // commit all requests that can be in flight at once. With a shorter timeout, repeated requests
-  // would arrive faster than the cluster can commit them.
+  // Make the clients wait so long before they repeat a request that repetitions use at most a third
+  // of the cluster's capacity. Otherwise, repeated requests could overload the cluster for ever.
   workload.set_attempt_timeout_ms(
       std::max(workload.attempt_timeout_ms(),
-               params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
+               3 * params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
   draw_faults(swarm, election_ms, params.nodes(), *params.mutable_faults());
   draw_theme(swarm, election_ms, params);
   // Turn leases off if clocks can jump. A leader with a lease trusts its clock, so after a jump it
@@ -372,8 +372,8 @@ void fit_to_larger_state(Params& params) {
   constexpr int64_t kBytesOfTenEntries = 300;
   Params::Raft& raft = *params.mutable_raft();
   if (raft.snapshot_piece_bytes() > 1) return;
-  // Every piece of a snapshot costs simulator events, and a run with too many events is reported as
-  // a hang, even if it is healthy.
+  // Take snapshots less often, by requiring more applied bytes between them. Sending many snapshots
+  // in tiny pieces takes so many simulator events that a healthy run would be reported as a hang.
   raft.set_snapshot_bytes(std::max(raft.snapshot_bytes(), kBytesOfTenEntries));
 }
 

@@ -37,8 +37,9 @@ enum class Aspect : uint64_t {
   kAtWorst,
 };
 
-// The key for the random choice of whether draw_healed() heals all nodes. It only has to differ
-// from the keys of the nodes, which are 0, 1, 2 and so on.
+// draw_healed() decides at random whether to restore all nodes at the end of a run, by hashing the
+// seed with this number. The number is arbitrary, but must differ from 0, 1, 2 and so on, which
+// the function uses for its choices about individual nodes.
 constexpr int64_t kAllHealedKey = 1000;
 
 // Makes the random choices for the faults of a run. `entry` is the fault's number, counted from 1.
@@ -189,9 +190,8 @@ void fill(const Drawer& drawer, uint64_t entry, const Params& params, Fault& fau
       fault.set_period_ms(drawer.period_ms(entry));
       break;
     case FALSE_ALARM:
-      // A FALSE_ALARM fault makes nodes believe that the target's process has ended, although it
-      // still runs. In half of the cases, only one node believes this. In the other half, a random
-      // set of nodes believes it.
+      // Choose the target, a running node that is falsely reported as dead. Then choose the peers
+      // that get this report: one node in half of the cases, and otherwise a random set of nodes.
       drawer.target_one(entry, fault);
       if (alone) break;
       if (drawer.between(entry, Aspect::kAmount, 0, 1) == 0) {
@@ -267,8 +267,9 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   }
   const auto possible_count = static_cast<int64_t>(NoteKind::impossible_term);
   auto kind = static_cast<NoteKind>(drawer.between(entry, Aspect::kNote, 0, possible_count - 1));
-  // The beginning and the end of a membership change are important to test, but the line above
-  // rarely picks them. If the run has spare nodes, use these notes a third of the time.
+  // If the run has spare nodes that can join the group, make a third of these faults wait for a
+  // membership change to begin or end. Those moments are important to test, but a uniform choice
+  // among all events rarely picks them.
   if (params.spares() > 0 && drawer.between(entry, Aspect::kAtChange, 1, 3) == 1) {
     const bool begins = drawer.between(entry, Aspect::kNote, 0, 1) == 0;
     kind = begins ? NoteKind::members_change_begun : NoteKind::members_changed;
@@ -282,7 +283,8 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   // True if the fault still makes sense when its targets are replaced with any one node.
   const bool any_target = fault.target_size() > 0 && fault.kind() != ISOLATE_LEADER &&
                           fault.kind() != BRIDGE && fault.kind() != CHANGE_MEMBERS && !takes_turns;
-  // In half of the cases, make the fault hit the node that reported the note (SUBJECT).
+  // The fault begins when some node reports a certain event. In half of the cases, make the fault
+  // hit that same node, for which the role SUBJECT stands.
   if (any_target && drawer.between(entry, Aspect::kSubject, 0, 1) == 1) {
     fault.clear_target();
     fault.add_target()->set_role(SUBJECT);
@@ -340,8 +342,8 @@ bool is_certain(const Fault& fault, const Params& params) {
 void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
   const auto certain = [&](const Fault& fault) { return is_certain(fault, params); };
   if (plan.empty() || std::any_of(plan.begin(), plan.end(), certain)) return;
-  // Without this crash, the run might test nothing. For example, every fault might wait for an
-  // event that never happens.
+  // No fault in the plan is sure to have an effect, so the run might test nothing. Replace the last
+  // fault with a crash at a fixed time.
   const Fault drawn = plan.back();
   Fault& crash = plan.back();
   crash.Clear();
@@ -431,8 +433,8 @@ bool has_end(const Fault& fault) {
   const FaultTraits& traits = traits_of(fault.kind());
   // An action such as a clock jump has no duration, unless it repeats every `period_ms`.
   if ((traits.at_once && !fault.has_period_ms()) ||
-      // Damage to a disk has a duration only if the node also crashes (`restart`). The duration
-      // then says how long the node stays down.
+      // A fault that damages a disk is instant, unless `restart` makes it crash the node as well.
+      // The fault's duration then says how long the node stays down.
       (has_field(fault.kind(), "restart") && !fault.restart())) {
     return false;
   }

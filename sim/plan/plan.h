@@ -22,8 +22,8 @@ inline constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
 // sorted by time, with ids counted from 1. Removing one fault does not change the others.
 std::vector<Fault> draw_plan(uint64_t seed, const Params& params);
 
-// Returns true if the fault is sure to have an effect, as a crash of n2 at a fixed time is. The
-// function ignores other faults, even one that has already crashed n2.
+// Returns true if the fault is sure to have an effect, such as a crash of node n2 at a fixed time.
+// The rest of the plan is not considered, so this crash counts even if n2 is already down.
 bool is_certain(const Fault& fault, const Params& params);
 
 // If no fault in the plan is sure to have an effect (see is_certain()), replaces the last fault

@@ -373,8 +373,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   // applies to all seeds with `--scenario like:all`, and to some seeds if no scenario was named.
   if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
-    // Fall back to a fully random run if the variation conflicts with the --set options, or if the
-    // system under test is not a single Tally group.
+    // Use the randomly changed scenario only if it is compatible with the --set options, and the
+    // system under test is a single Tally group. Otherwise, continue below with a fully random run.
     if (make_run_spec(variation, seed, assignments, spec).empty() &&
         make_system(spec.params) == nullptr) {
       spec.begins_like = variation.name();
@@ -420,8 +420,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   spec.plan = draw_plan(seed, spec.params);
   make_certain(seed, spec.params, spec.plan);
   if (system != nullptr) fit_plan(*system, spec.plan);
-  // spec.plan[i] comes from the scenario's fault number places[i], which error messages must point
-  // to. The numbers differ because the plan also holds random faults and repetitions.
+  // For each fault in spec.plan, the position of the scenario's `fault` block that it came from, or
+  // 0 for a random fault. An error message uses this position to point to the right block.
   std::vector<int> places(spec.plan.size(), 0);
   PlanError wrong;
   for (int place = 0; place < scenario.fault_size(); ++place) {

@@ -45,8 +45,9 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 // string if no position is known.
 std::string place_of(const ScenarioPart& part, const TextPlaces& places);
 
-// Returns the scenario to pass to make_run_spec() if the user names no scenario file. The seed then
-// decides everything, including whether the run is based on a file (see sim/plan/variations.h).
+// Returns the scenario to pass to make_run_spec() if the user names no scenario file. Most seeds
+// then give a fully random run. The others pick a file from scenarios/ and change it slightly (see
+// sim/plan/variations.h).
 Scenario swarm_scenario();
 // Returns the scenario for the option `--scenario like:all`, which means "runs that are like any of
 // the scenario files". Each such run takes a random file from scenarios/, and makes small random

@@ -71,12 +71,11 @@ void change_times(VariationDrawer& drawer, Fault& fault) {
 }
 
 // Copies the clients' behaviour, such as how often they use idempotency keys, from the random
-// parameters `drawn` to `params`.
+// parameters `drawn` to `params`. The number of clients and their speed are not copied, because the
+// scenario's faults may depend on them.
 void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params) {
   const Params::Workload& from = drawn.workload();
   Params::Workload& to = *params.mutable_workload();
-  // Do not copy the number of clients or their speed, because the scenario's faults may depend on
-  // them.
   to.set_session_timeout_ms(from.session_timeout_ms() / drawn.raft().election_timeout_ms() *
                             election_ms);
   to.set_leave_percent(from.leave_percent());
@@ -93,7 +92,9 @@ void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params
   // the client would then get no answers at all.
 }
 
-// Returns the values for the parameters that `scenario` does not set. Most are the defaults.
+// Returns values for the parameters that `scenario` leaves open. They are the defaults, except that
+// some runs take the clients' behaviour or the sizes of messages and writes from the random
+// parameters `drawn`.
 Params open_params(const VariationDrawer& drawer, const Params& drawn, const Scenario& scenario) {
   Params params = calm_params();
   const Params::Raft& given = scenario.params().raft();
@@ -141,8 +142,9 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   const int64_t election_ms = params.raft().election_timeout_ms();
   const int64_t middle_ms = drawer.between(Aspect::kMiddle, 0, params.duration_ms() - 1);
   const int64_t calm_ms = kCalmTimeouts * election_ms;
-  // If the random faults begin too early for a calm period at the start, put that period at the
-  // end.
+  // The cluster needs `calm_ms` without random faults to commit entries. Those faults begin at
+  // `middle_ms`. If that leaves too little time before them, add the fault-free time at the end of
+  // the run.
   const int64_t calm_end_ms = middle_ms < calm_ms ? calm_ms : 0;
   const int64_t damage_majority = params.faults().damage_majority();
   Params::Faults& faults = *params.mutable_faults();
@@ -155,8 +157,9 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   // How long the random faults go on.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
-  // At least one fault must happen within `rest_ms`. A gap between faults is at most twice this
-  // average, so the first fault comes in the first half of that time.
+  // The random gap before a fault is at most twice the average interval. So limiting the interval
+  // to a quarter of `rest_ms` ensures that the first fault begins within the first half of
+  // `rest_ms`.
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
   faults.set_calm_start_ms(middle_ms);
@@ -177,11 +180,12 @@ void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   if (trigger.has_when()) {
     const int64_t deadline_ms = trigger.has_deadline_ms() ? trigger.deadline_ms() : calm_from_ms;
     trigger.set_deadline_ms(std::max(trigger.from_ms(), std::min(deadline_ms, calm_from_ms)));
-    // A fault that waits for a condition has no fixed start, so it may end after `calm_from_ms`.
-    // Limit it to half of the calm period.
+    // A fault that waits for a condition can begin just before the final part of the run, which
+    // should be free of faults. Limit the fault's duration to half the length of that part.
     length_ms = kCalmTimeouts / 2 * election_ms;
   }
-  // A fault without a duration must end too, such as a crash that leaves a node down for ever.
+  // Make the fault last at most `length_ms`. This includes a fault with no duration set, because a
+  // crash without one would leave the node down for ever.
   if (!fault.has_duration_ms() || fault.duration_ms() > length_ms) fault.set_duration_ms(length_ms);
 }
 

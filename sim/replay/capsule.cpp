@@ -142,8 +142,8 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   if (count == 0) return capsule;
   // A long run has too many checkpoints to save them all, so keep only every `stride`-th one.
   uint64_t stride = 1;
-  // Powers of two keep runs comparable: a run that keeps checkpoints 2, 4, 6, 8 has every
-  // checkpoint of a run that keeps 4 and 8.
+  // The stride is a power of two, so that runs with different strides can be compared. For example,
+  // every checkpoint that stride 4 keeps is also kept by stride 2.
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
   for (uint64_t i = stride; i <= count; i += stride) {
@@ -228,10 +228,11 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Part
   // The replay failed in another way, or it tested too little ("vacuous"), or the checker of the
   // clients' answers gave up ("undecided").
   if (result.verdict != RunResult::Verdict::kOk) return ReplayOutcome::kDiverged;
-  // This is 0 if the recorded run had no faults. Any passing replay then counts as a fix.
+  // The number of the event at which the recorded run's first fault began, or 0 if none began.
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());
-  // The replay passed, but the bug may not be fixed. If the two runs already differed when the
-  // first fault began, the replay has tested a different situation.
+  // If the replay departed from the recorded run by the time of the first fault, the faults hit a
+  // different situation. Passing then does not show that the bug is fixed. If the recorded run had
+  // no faults, any passing replay counts as a fix.
   const bool another_run = !parting.same && parting.first <= first_fault;
   return another_run ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
 }

@@ -36,7 +36,7 @@ std::string capsule_text(const Capsule& capsule);
 
 // Returns a short text that identifies the failure, such as "election safety: two leaders in one
 // term". Two runs fail in the same way if these texts are equal.
-// If no check failed, returns the run's verdict, such as "vacuous".
+// If no check failed, returns a word for the result, such as "vacuous" (the run tested nothing).
 std::string fingerprint(const Capsule& capsule);
 std::string fingerprint(const RunResult& result);
 

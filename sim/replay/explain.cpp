@@ -67,8 +67,8 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
   std::vector<InvolvedRequest> involved = violation.requests;
   for (const size_t index : violation.operations) {
     const Operation& operation = result.history[index];
-    // "exactly-once" reports a wrong counter value, which any increment could have caused. So match
-    // all increments in that case.
+    // The check named "exactly-once" fails if a counter has a wrong value. Any increment of the
+    // counter could be the cause, so build a search text that finds them all in the trace.
     involved.push_back({client_of_lane(operation.client), operation.invoke_ns, operation.return_ns,
                         request_words(operation, violation.oracle == "exactly-once")});
   }
@@ -80,8 +80,8 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
   const LogIndex entry = result.violation->entry;
   const std::string& oracle = result.violation->oracle;
-  // Only violations about wrong answers to clients count here. They may name an entry, such as a
-  // write that a read has missed.
+  // Return null unless the violation names a log entry and is about a wrong answer to a client,
+  // such as a read that missed this entry. The checks "witness" and "reads" report such answers.
   if (entry == LogIndex(0) || (oracle != "witness" && oracle != "reads")) return nullptr;
   const std::vector<Story::NodeState>& states = story.node_states();
   const auto commit =
@@ -234,8 +234,8 @@ using Deeds = std::map<std::pair<std::string, std::string>, int>;
 // If a node does the same thing again and again, `explain` prints only this many lines about it.
 constexpr int kTold = 2;
 
-// Returns true if the line's node or client has already done each of the line's actions kTold times
-// or more.
+// Returns true if a trace line only repeats actions, such as voting, that the same node or client
+// has already done at least kTold times. Adds the line's actions to the counts in `deeds`.
 bool is_repeat(const Story::Line& line, Deeds& deeds) {
   // A trace line has the form "cause -> action; action".
   constexpr std::string_view kArrow = " -> ";
@@ -373,8 +373,8 @@ std::string in_words(std::string reason, const History& history,
 }
 
 int64_t violation_ns(const RunResult& result, const Story& story) {
-  // The "witness" check runs only after the simulation has ended, which says nothing about when
-  // things went wrong. So return the time at which the offending log entry was committed.
+  // The check named "witness" compares the clients' answers with the log after the run has ended.
+  // The mistake happened earlier, so return the time when the log entry in question was committed.
   const Story::NodeState* commit = commit_of_entry(result, story);
   if (commit != nullptr && result.violation->oracle == "witness") {
     return commit->at.time_since_epoch().count();

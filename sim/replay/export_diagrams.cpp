@@ -50,7 +50,8 @@ VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
   if (history.empty()) return history[at];
   const auto newest = std::prev(history.end());
   if (newest->first >= at) return newest->second;
-  // The last entry describes an earlier time and must stay unchanged, so append a copy.
+  // The caller will modify the returned clock, but the clocks stored for earlier times must not
+  // change. So store a copy of the newest clock under the time `at`, and return the copy.
   return history.emplace_hint(history.end(), at, newest->second)->second;
 }
 

@@ -80,7 +80,8 @@ class ChromeTrace {
  public:
   ChromeTrace(const RunSpec& spec, const RunResult& result, const Story& story)
       : params_(spec.params), result_(result), story_(story) {
-    // The format was made for an operating system, so each node and client is written as a process.
+    // Chrome's trace format groups events by process. So present each node and each client as a
+    // process, and use one more process for events that concern the whole run.
     add_process(kWholeRun, "faults and phases");
     for (uint32_t node = 1; node <= static_cast<uint32_t>(spec.params.nodes()); ++node) {
       add_process(node, endpoint_text(Endpoint(node)));

@@ -258,8 +258,9 @@ class Report {
     return states;
   }
 
-  // Returns the Raft log entries to show in the HTML report. If the report begins in the middle of
-  // the run, the result also includes the last 100 entries that each node got before that point.
+  // Returns the Raft log entries to show in the HTML report, which may cover only a part of the
+  // run. The result has the entries that nodes appended during that part, plus each node's last 100
+  // earlier ones.
   std::vector<Story::LogEntry> drawn_log() const {
     constexpr size_t kEarlierCountMax = 100;  // for each node
     std::vector<size_t> earlier_counts(static_cast<size_t>(spec_.params.nodes()), 0);

@@ -37,7 +37,8 @@ constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
 // Short runs are cheap, so they can be retried with more seeds. seeds_worth_trying() allows about
 // this many events for all retries together, but never fewer than kOtherSeeds retries.
 constexpr int64_t kEventsForSeeds = 200'000;
-// Even the shortest run is retried with at most this many seeds.
+// When a change makes the failure disappear, the run is retried with other seeds. Short runs are
+// cheap and get more seeds, but seeds_worth_trying() never allows more than this.
 constexpr uint64_t kOtherSeedsMax = 80;
 // How many other seeds to try after removing clients. The removal changes all random choices, so
 // the run may miss the bug merely by chance.
@@ -48,7 +49,8 @@ constexpr int64_t kSmallerRunTimeouts[] = {15, 30, 60};
 // The search gives up on a run length after this many seeds, or this many events in total.
 constexpr uint64_t kSmallerRunSeedsMax = 1000;
 constexpr int64_t kEventsForSmallerRun = 800'000;
-// Each of these shorter runs has about this many operations and faults.
+// Shrinking first looks for a short random run with the same failure. Each run that it tries has
+// about this many client operations and faults.
 constexpr int64_t kSmallerRunOperations = 20;
 constexpr int64_t kSmallerRunFaults = 4;
 // If a run has at least this many operations, shrinking tries to remove most of them at once.
@@ -56,12 +58,12 @@ constexpr size_t kManyOperations = 8;
 // lower_indexes() is skipped if the run has more operations than this. That step is slow, because
 // it repeats the run for each number that might be a log index.
 constexpr size_t kOperationsForIndexesMax = 64;
-// How long a network link keeps the same delay (see steady_delays()). This must be much shorter
-// than every timeout, or a message that timed out could be resent with the same long delay.
+// Shrinking can make each network link keep its random delay for this long. Keep it far below every
+// timeout, or a slow message and its retry could get the same delay and both time out.
 constexpr int64_t kSteadyMs = 1;
 constexpr int kSteadyTriesMax = 3;
-// The last steps of shrinking are slow. They are skipped if the run's faults, operations and other
-// events are scheduled at more than this many different times.
+// The slowest shrinking steps are skipped if the run's schedule of faults and operations contains
+// more than this many distinct points in time.
 constexpr size_t kTimesMax = 40;
 // While a hanging run is being shrunk, a trial run counts as hanging after this many events. A
 // normal run has only about a tenth as many.
@@ -72,7 +74,8 @@ constexpr size_t kShortFaultsMax = 10;
 // If a failing run is still long after everything possible was removed, shrinking searches for a
 // different, short run with the same failure. One search may simulate this many events.
 constexpr int64_t kEventsForRestaging = 5'000'000;
-// Starting a run takes time, too, so each run in that search counts as this many extra events.
+// The search for a short failing run has a budget, measured in simulated events. Each trial run is
+// charged this many extra events, to account for the time that it takes to start.
 constexpr int64_t kEventsPerStart = 2000;
 constexpr int kRoundsMax = 8;
 constexpr int kCoarseRounds = 2;  // the first rounds only remove large parts of lists
@@ -241,8 +244,9 @@ class Shrinker {
   bool find_smaller_run() {
     step_ = "smaller run";
     if (!is_random()) return false;
-    // A few hundred short runs usually reveal the same bug. Removing hundreds of operations from
-    // the long run would be much slower, because each removal can change everything that follows.
+    // Try many short random runs: a few hundred are usually enough to hit the bug that the long run
+    // found. Removing the long run's operations one by one would be much slower, because each
+    // removal can change everything that follows.
     for (const int64_t timeouts : kSmallerRunTimeouts) {
       RunSpec smaller = best_;
       Params& params = smaller.params;
@@ -274,8 +278,9 @@ class Shrinker {
 
   // ---- Turning a random run into a fixed script of what happened in it
 
-  // Turns the run into a fixed script, using the `record` of what happened in it. Each change is
-  // kept only if the run still fails in the same way.
+  // Tries to replace the run's random choices with fixed data from `record`: a start time for each
+  // fault, and a list of client operations. Keeps each replacement only if the run still fails in
+  // the same way.
   void make_data(const RunRecord& record) {
     step_ = "data";
     const auto begun_count = static_cast<size_t>(record.begun_ns_size());
@@ -313,8 +318,8 @@ class Shrinker {
     if (is_silent(best_.params.network())) return;
     const auto silent = [](RunSpec& spec) { silence(*spec.params.mutable_network()); };
     if (accept_change(silent) || hooks_.out_of_time()) return;
-    // The failure disappears without the errors, so script exactly those that occur in the run.
-    // Later steps can then remove them one by one.
+    // The bug needs some of the random network errors, such as lost messages. Replace them with a
+    // fixed list of those that occurred in the run, so that later steps can remove them one by one.
     const RunRecord record = recorded();
     accept_change([&](RunSpec& spec) {
       silent(spec);
@@ -348,7 +353,8 @@ class Shrinker {
       });
       if (!cut) too_early_ms = end_ms;
     }
-    // Binary search for the latest time before which all faults and operations can be removed.
+    // Remove the faults and operations at the beginning of the run. Use binary search to find how
+    // many milliseconds can be emptied in this way while the run still fails.
     int64_t begin_ms = 0;
     int64_t too_late_ms = best_.params.duration_ms();
     while (too_late_ms - begin_ms > best_.params.raft().election_timeout_ms()) {
@@ -539,8 +545,8 @@ class Shrinker {
     accept_with_any_seed(small, kOtherSeeds);
   }
 
-  // Tries to lower two limits to 1. Some failures happen only when a limit is reached. With a lower
-  // limit, a shorter run is enough.
+  // Tries to allow only one log entry per message, and only one stored idempotency key. Some bugs
+  // appear only when such a limit is reached, and a low limit is reached with fewer operations.
   void low_limits() {
     if (best_.operations.size() < kManyOperations) return;
     step_ = "low limits";
@@ -558,12 +564,13 @@ class Shrinker {
     const RunRecord record = recorded();
     RunSpec listed = best_;
     listed.operations.assign(record.operation().begin(), record.operation().end());
-    // A fixed list changes the timing a little, which can hide the bug. This may be why the first
-    // attempt, in make_data(), failed. So try other seeds, too.
+    // Replacing random operations with a fixed list changes the run's timing a little, which can
+    // hide the bug by chance. So if the run no longer fails, try other seeds.
     accept_with_any_seed(listed, seeds_worth_trying());
   }
 
-  // Tries to remove commands from a run in which a fault waits for a log entry to be committed.
+  // A fault may be set to begin when a certain log index is committed. Tries to remove client
+  // commands from such a run, and lowers that index by one for each removed command.
   void lower_awaited_commits() {
     step_ = "log indexes";
     for (size_t position = 0; position < best_.plan.size(); ++position) {
@@ -608,8 +615,9 @@ class Shrinker {
     }
   }
 
-  // Removes as many operations as possible before the one at `position`, whose request contains the
-  // log index `index`. Returns false if none could be removed.
+  // Removes operations before `position` as long as the run still fails, and returns true if it
+  // removed any. The operation at `position` refers to a log entry by the number `index`, which is
+  // lowered to match the shorter log.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -750,8 +758,8 @@ class Shrinker {
     one.params.mutable_workload()->set_clients(1);
     one.params.mutable_workload()->set_pipeline(1);
     if (accept(one)) return;
-    // The failure disappeared with a single client. Remove only the clients that have no
-    // operations.
+    // The run no longer fails when one client executes all operations. So leave each operation with
+    // its own client, and remove only the clients that have no operations.
     RunSpec fewer = best_;
     for (ClientOperation& operation : fewer.operations) {
       operation.set_client(std::distance(used.begin(), used.find(operation.client())));
@@ -790,8 +798,8 @@ class Shrinker {
     RunSpec candidate = best_;
     const int64_t from = best_.params.raft().election_timeout_ms();
     const int64_t to = calm.raft().election_timeout_ms();
-    // The reset may change the election timeout, so scale all times to match. If the timeout
-    // doubles, each fault must last twice as long.
+    // The default election timeout (`to`) may differ from the run's own (`from`), so scale all
+    // times in the run to match. If the timeout doubles, each fault must last twice as long.
     scale_times(candidate, to, from);
     const int64_t duration_ms = candidate.params.duration_ms();
     candidate.params = calm;
@@ -804,8 +812,8 @@ class Shrinker {
     // that hangs continues until this limit, so the higher default limit would waste time.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
-    // The reset may hide the failure, so try other seeds, too. After two unsuccessful attempts,
-    // other seeds are unlikely to help, so skip them.
+    // Switching to the default parameters may hide the bug by chance, so try other seeds as well.
+    // If this has already failed in two earlier rounds, save time and try only the run's own seed.
     if (accept_with_any_seed(candidate, calm_tries_ < 2 ? kOtherSeeds : 0)) return;
     ++calm_tries_;
     // Resetting all parameters at once went too far: the run no longer fails. So try to reset one
@@ -837,7 +845,8 @@ class Shrinker {
       for (int i = 0; i < fields->field_count(); ++i) set_field(spec, *fields->field(i));
     });
     if (whole) return;
-    // The failure disappears when the whole group is reset, so try one parameter at a time.
+    // Setting all these parameters to their defaults at once made the failure disappear. So try the
+    // default for one parameter at a time.
     for (int i = 0; i < fields->field_count(); ++i) {
       accept_change([&](RunSpec& spec) { set_field(spec, *fields->field(i)); });
     }
@@ -865,8 +874,8 @@ class Shrinker {
   // Tries to shorten the run and its description.
   void shorter() {
     step_ = "healed nodes";
-    // Let the seed choose which nodes the simulator heals at the end, so that the description need
-    // not list them.
+    // Near the end of a run, the simulator restores some nodes to test whether they recover. Let
+    // the seed choose these nodes, so that the scenario file need not list them.
     accept_change([](RunSpec& spec) { spec.healed = draw_healed(spec.seed, spec.params); });
     step_ = "duration";
     // Make the run end earlier.
@@ -947,8 +956,9 @@ class Shrinker {
   // warning if it does not or if the time for shrinking is up.
   std::string confirm_hang(int64_t budget) {
     step_ = "budget";
-    // To save time, run() lowered the number of events after which a run counts as hanging. A run
-    // that is merely long could exceed that limit too, so restore the original limit.
+    // To save time, shrinking used a lowered limit on events to detect a hang, so a run that is
+    // merely long may have passed for a hang. Repeat the run with the original limit, `budget`, to
+    // be sure.
     if (accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(budget); })) return {};
     return fmt::format(
         "This run needs more than {} events, but it may not really hang. To find out, run it with "

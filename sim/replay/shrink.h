@@ -80,8 +80,8 @@ ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const Shri
 std::string shrunken_scenario_text(const ShrinkResult& result, const std::string& name,
                                    const std::string& origin);
 
-// Returns how a run has failed, such as "election safety: two leaders in one term", or its verdict
-// if there was no violation. Runs with equal texts fail in the same way.
+// Returns a text that identifies the failure, such as "election safety: two leaders in one term".
+// Runs with equal texts fail in the same way. If no check failed, returns the result, such as "ok".
 std::string fingerprint(const SeedReport& report);
 
 }  // namespace tally::sim

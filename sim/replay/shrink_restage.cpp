@@ -41,8 +41,8 @@ int64_t draw_begin_ms(const RunSpec& spec, int64_t end_ms, Dice& dice) {
   return std::max<int64_t>(0, times[static_cast<size_t>(which)] - lead_ms);
 }
 
-// Returns the faults for a shortened copy of `spec`. The copy skips the first `begin_ms`
-// milliseconds of the original run.
+// Returns the faults for a copy of the run `spec` that skips the first `begin_ms` milliseconds. The
+// faults are taken from `spec`, but some are dropped or moved in time at random.
 std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice) {
   const Params::Raft& raft = spec.params.raft();
   const int64_t shift_ms_max = dice.one_in(3) ? raft.election_timeout_ms() : raft.heartbeat_ms();
@@ -83,8 +83,8 @@ std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_
   std::stable_sort(late.begin(), late.end(),
                    [](const auto& a, const auto& b) { return a.at_us() < b.at_us(); });
   if (late.empty()) return {spec.operations.front()};
-  // To make the run short, keep only `wanted` of the operations in `late`. Pick them uniformly at
-  // random from the last N operations, where N is random, too.
+  // To keep the run short, use only `wanted` operations. They are picked uniformly at random from
+  // the last N operations of the original run, where N is itself random.
   int64_t wanted = std::min(std::ssize(late), dice.between(kOperationsMax / 2, kOperationsMax));
   std::vector<ClientOperation> chosen;
   for (int64_t left = dice.between(wanted, std::ssize(late)); left > 0; --left) {

@@ -12,8 +12,9 @@
 
 namespace tally::sim {
 
-// Returns a short run that may fail in the same way as `spec`, which fails at `failed_at_ms`. Each
-// `attempt` gives a different run. The run may be invalid, so check it before use.
+// Builds a short run from the last faults and operations of `spec`, a run that fails at
+// `failed_at_ms`. Each `attempt` varies them at random, in the hope of hitting the same bug.
+// The result may not be a valid scenario, so check it with make_run_spec() before running it.
 RunSpec restaged(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt);
 
 }  // namespace tally::sim

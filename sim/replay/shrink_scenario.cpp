@@ -80,8 +80,9 @@ std::string capitalized(std::string text) {
   return text;
 }
 
-// Returns the positions of the operations to describe at the top of the scenario file: the first
-// kToldMax, and any others that the run's error `message` mentions.
+// Chooses which client operations to describe at the top of a scenario file, and returns their
+// indexes in `spec.operations`. Chooses the first kToldMax operations, plus any that the run's
+// error `message` mentions.
 std::vector<size_t> told_operations(const RunSpec& spec, const std::string& message) {
   std::vector<size_t> told;
   for (size_t i = 0; i < spec.operations.size(); ++i) {

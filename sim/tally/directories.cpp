@@ -36,21 +36,23 @@ bool Directories::accepts(Node& node, const Node& peer, const TallyHost& peer_ho
       !node.lists.contains(peer_host.id(), found)) {
     return false;
   }
-  // Remember the directory id of an original member at the first contact. For a peer that was added
-  // later, the id comes from the list of members instead.
+  // When `node` first meets a peer that has been in the group from the start, it remembers the id
+  // of the peer's data directory. For peers added later, it learns that id from the list of
+  // members.
   if (known == 0 && !peer.was_added) known = found;
   return true;
 }
 
 bool Directories::is_listed(const TallyHost& host, const TallyHost& peer) const {
-  // `host` must not count a new node in place of an old one that it still lists. It would rely on
-  // votes and log entries that were lost with the old disk (see core/raft/replaced.h).
+  // A node that has lost its disk is replaced by a new node with the same node id, but without the
+  // old votes and log entries. So also compare the ids of the data directories, or `host` would
+  // mistake the new node for the old one (see core/raft/replaced.h).
   return nodes_[host.number()].lists.is_listed(peer.id(), peer.directory_id(),
                                                nodes_[peer.number()].was_added);
 }
 
-// Looks up the node on `peer` in the list of members of the node on `host`. Returns null if the
-// list lacks this node, or contains only an earlier node with the same id.
+// Returns the entry for `peer` in `host`'s list of members, or null if there is none. If `peer` has
+// lost its disk, an entry from before the loss does not count.
 const Member* Directories::find(const TallyHost& host, const TallyHost& peer) const {
   for (const Member& member : nodes_[host.number()].lists.own().members) {
     if (member.id == peer.id() && is_listed(host, peer)) return &member;
@@ -73,8 +75,8 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
   // The nodes whose list of members includes all running voters, or will include them once the node
   // has caught up.
   std::vector<const TallyHost*> informed;
-  // The other nodes. A node without a vote is never among them: it may be joining the group, and
-  // must then accept members that it does not know.
+  // The voters whose list of members is outdated, so that they may refuse the current members.
+  // Non-voters are left out, because a node that is still joining accepts even unknown members.
   std::vector<const TallyHost*> behind;
   for (const TallyHost* host : running) {
     const bool knows_all = std::ranges::all_of(running, [&](const TallyHost* peer) {
@@ -86,8 +88,8 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
       behind.push_back(host);
     }
   }
-  // A node can catch up if it knows an informed node. If it is still a member, it then becomes
-  // informed itself.
+  // A node in `behind` can catch up if it knows a node in `informed`, which has the current list of
+  // members. If the node that catches up is still a member, others can then learn the list from it.
   for (size_t i = 0; i < informed.size(); ++i) {
     std::erase_if(behind, [&](const TallyHost* host) {
       if (find(*host, *informed[i]) == nullptr) return false;
@@ -112,7 +114,9 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // The sender's disk was replaced while the message was in flight. A real network could still
   // deliver the message over the old node's connection.
   if (sent_at < sender.disk_since) {
-    // But a receiver that has heard of the new node would have closed that connection.
+    // Deliver a message from before the sender lost its disk only if the receiver does not know the
+    // sender's new data directory yet. A receiver that knows it would have closed the old
+    // connection.
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());
   }
@@ -122,8 +126,8 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // learns the newer one.
   const LogIndex sender_index = sender.lists.own().index;
   const LogIndex receiver_index = receiver.lists.own().index;
-  // For simplicity, these reports survive a restart. A real node forgets them, but soon receives
-  // them again.
+  // For simplicity, a simulated node keeps a list of members that a peer has sent it even across a
+  // restart. A real node forgets the list, but soon receives it again.
   if (sender_index > receiver_index) receiver.lists.add_report(from.id(), sender.lists.own());
   if (receiver_index > sender_index) sender.lists.add_report(to.id(), receiver.lists.own());
   return true;

@@ -44,8 +44,9 @@ class Directories {
   // Returns true if the host's node has never joined the group and is waiting to be added. A real
   // node reports this to the administrator in its status.
   bool is_new(const TallyHost& host) const;
-  // Returns the numbers of the `running` hosts whose nodes can never catch up, because all the
-  // members that they know were replaced. The operator must replace these nodes, too.
+  // Returns the numbers of the `running` hosts that can never catch up. Such a host accepts only
+  // the members that it knows, and all of those have been replaced. The operator must replace it as
+  // well.
   std::vector<uint32_t> left_behind(const std::vector<const TallyHost*>& running) const;
 
  private:

@@ -94,9 +94,9 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     if (request.is_read) {
       message.operation = QueryRequest{.query = std::move(request.bytes)};
     } else {
-      // The node requires an idempotency key to detect duplicate requests, so make one up. Only
-      // forwarding could create duplicates here, and increments are never forwarded. So the key can
-      // safely expire after 1 ms, which keeps snapshots small.
+      // The node requires a key to detect duplicates of a request, so make one up. No duplicates
+      // can arrive here, because increments are never forwarded. So the key may expire after 1 ms,
+      // which keeps snapshots small.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),
                                              .command = Bytes::passing(request.bytes)};

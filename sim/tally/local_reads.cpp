@@ -24,8 +24,8 @@ constexpr Endpoint kLocalClient = kFirstClient + 1'000'000;
 // gets its own random number.
 enum Aspect : uint64_t { kPause = 1, kQuery, kManner };
 
-// Returns the highest lane number that is reserved for clients on the network. Higher numbers
-// belong to the clients that run inside a node's process.
+// A lane is like a thread of a client: it runs one operation at a time. Returns the highest lane
+// number reserved for clients on the network. Clients inside a node's process get higher numbers.
 uint64_t last_ordinary_lane(const Params::Workload& workload) {
   // A client needs one lane for each of its parallel operations. The "+ 1" is for the extra client
   // that tests the nodes at the end of the run.

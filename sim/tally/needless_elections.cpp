@@ -62,9 +62,9 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
     if (!vote->granted) node.told_term = std::max(node.told_term, vote->term);
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
-    // A node with a working leader ignores vote requests and their terms (thesis §4.2.3). So count
-    // the term only if the leader has given up its role: it is asking for votes itself, or it has
-    // asked the sender to take over. (`arrived_from` is a leader whose message has just arrived.)
+    // A node with a working leader ignores vote requests and their terms (thesis §4.2.3). So record
+    // the request's term only if the leader has given up: the request comes from the leader itself,
+    // or from a node that a leader has asked to take over.
     const bool counts = from == node.leader || from == node.arrived_from ||
                         asked_for_.contains({from, request->term});
     if (counts && !request->pre_vote) node.told_term = std::max(node.told_term, request->term);
@@ -153,9 +153,9 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   watch_disk(host, node);
   if (raft.is_leader()) {
     if (has_noted(host, {NoteKind::members_change_begun, NoteKind::members_changed})) {
-      // The members have just changed, so skip the two checks in the else branch. Both depend on
-      // what a quorum is. The leader still used the old members in this step, but the checks would
-      // use the new ones.
+      // The leader has just changed the members, so only record who is new. Checking its decisions
+      // now could raise a false alarm: it made them with a quorum of the old members, not the new
+      // ones.
       meet_members(host, node);
     } else {
       check_leads_on(host, node, oracles);
@@ -257,8 +257,8 @@ void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
 // the leader before it stepped down.
 void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
                                         Oracles& oracles) const {
-  // A leader may step down if too few followers answer it, not counting those under repair. We
-  // cannot see when a repair ends, so leave out every follower that has reported damage.
+  // A leader may step down if too few healthy followers answer it. This check cannot see when a
+  // damaged log is repaired, so it treats a follower that has reported damage as not answering.
   if (!is_answered(host, node, /*ignored=*/node.damaged)) return;
   if (has_noted(host, {NoteKind::stepped_down_slow_disk, NoteKind::stepped_down_full_disk,
                        NoteKind::stepped_down_removed})) {
@@ -277,8 +277,8 @@ void NeedlessElections::check_step_down(const TallyHost& host, const Watched& no
 void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
                                    Oracles& oracles) const {
   if (host.node().last_output().accepted.empty()) return;
-  // Use `full_before`, because the leader cannot be blamed for ignoring answers that it has not
-  // read yet.
+  // Use only the reports of full disks that had arrived by the leader's previous step
+  // (`full_before`). The leader may have accepted the write before it read any newer report.
   const bool has_room = host.node().raft().members().quorum_value<bool>(
       [&](NodeId id) { return (node.full_before >> (id.value() - 1) & 1) == 0; });
   if (has_room) return;
@@ -292,8 +292,8 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
 // Checks that a leader steps down when it can no longer do its work.
 void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
                                        Oracles& oracles) const {
-  // A leader must step down if no quorum has answered it for too long. Followers that have reported
-  // damage count here, because their repair may have ended.
+  // A leader must step down if no quorum has answered it for too long. To avoid false alarms, count
+  // even the answers of followers that once reported a damaged log: they may be healthy again.
   if (!is_answered(host, node, /*ignored=*/0)) {
     oracles.violate("leadership", "a leader leads on although no quorum answers it",
                     fmt::format("{} leads term {}; no quorum has answered anything that it sent "

@@ -90,11 +90,12 @@ class NeedlessElections {
     // one with the highest term counts.
     NodeId arrived_from;
     Term arrived_term;
-    // True if the node was told that the leader `arrived_from` has died since its message arrived.
-    // The message then does not count as a sign that the leader is alive.
+    // True if a leader's message is waiting to be handled, but the node has meanwhile learned that
+    // this leader has died. The message is then no sign that the leader is alive.
     bool is_arrived_gone = false;
-    // The highest term in the messages that the node is about to handle. Most vote requests are not
-    // counted here (see on_receive()).
+    // The highest term in the messages that the node is about to handle. A vote request is included
+    // only if the leader has given up its role, because otherwise the node must ignore the
+    // request's term.
     Term told_term;
     // For a leader: when it sent the newest message that each follower has answered, by the
     // leader's clock. The leader must step down if too few of these times are recent.
@@ -106,8 +107,8 @@ class NeedlessElections {
     // bit 1 << N. A member that is missing from the mask has just joined. Used only while the node
     // leads.
     uint32_t members = 0;
-    // Like `full`, but without the answers that have only just arrived, which the leader may not
-    // have read yet.
+    // For a leader: the followers whose disks were reported full as of its previous step. The
+    // leader may not have read newer reports yet. Bit 0 stands for node 1.
     uint32_t full_before = 0;
     // For a leader: the followers that have reported a damaged log in this term, even if they have
     // since repaired it. Bit 0 stands for node 1.

@@ -39,8 +39,8 @@ bool TallyCluster::admit(const Host& host, const Packet& packet, VirtualTime sen
   if (!is_client(packet.from)) {
     const TallyHost& sender = host_at(node_of(packet.from).value() - 1);
     if (!directories_.are_connected(sender, sent_at, receiver)) {
-      // One of the two nodes may just have an outdated list of members. Real nodes get newer lists
-      // by connecting even when they have nothing to send. Simulate that, and check again.
+      // The sender or the receiver may have refused the other only because its list of members is
+      // outdated. Real nodes would get a newer list from any peer, so simulate that and try again.
       connect_to_running_nodes(sender);
       connect_to_running_nodes(receiver);
       if (!directories_.are_connected(sender, sent_at, receiver)) return false;
@@ -84,12 +84,12 @@ std::vector<uint32_t> TallyCluster::left_behind(const std::vector<uint32_t>& run
 }
 
 void TallyCluster::before_new_disk(const Host& host) {
-  // Tell the id of this host's data directory to every node that can reach it. The other nodes need
-  // the old id to notice that the disk was replaced.
+  // This host is about to lose its disk. First let every reachable node learn the id of its current
+  // data directory, so that they will notice when the host comes back with a different id.
   for (const auto& other : hosts_) {
     if (!can_connect(host, *other)) continue;
-    // Real nodes exchange ids as soon as they connect. Simulated nodes learn ids only from
-    // messages, and two followers may never have exchanged one.
+    // Simulate a connection, so that the two nodes learn the ids of each other's data directories.
+    // Otherwise they learn them only from messages, which two followers may never send each other.
     directories_.are_connected(host_at(host.number()), env_.queue.now(), host_at(other->number()));
   }
 }

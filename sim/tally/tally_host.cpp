@@ -212,9 +212,8 @@ std::string TallyHost::lose_write() {
 const Member* TallyHost::find_in(const Members& members) const {
   const Member* member = members.find(id());
   if (member == nullptr) return nullptr;
-  // `member` may describe an earlier node on this host, which had the same node id but has lost its
-  // disk. So also compare the ids of the data directories. The original members are listed with
-  // directory id 0, which matches only a host's first node.
+  // A host that loses its disk starts a new node with the same node id, so `member` may describe
+  // the old node. Compare the ids of the data directories to tell the two apart.
   const bool is_same =
       is_listed_node(member->directory_id, directory_id(), /*was_added=*/disk_number_ > 0);
   return is_same ? member : nullptr;
@@ -253,8 +252,8 @@ bool TallyHost::request_members(std::vector<Member> members, std::string& refusa
 uint64_t TallyHost::priority() const {
   const int64_t period_ms = env_.params.raft().priority_ms();
   if (period_ms == 0) return RaftConfig().priority;
-  // The priorities stop changing when the faults stop, because the simulator then tests whether the
-  // nodes make progress.
+  // Freeze the nodes' priorities for leadership when the faults end. The simulator then tests
+  // whether the cluster makes progress, and further changes of leader would disturb that test.
   const Duration end = ms(env_.params.duration_ms());
   const Duration elapsed = std::min(env_.queue.now().time_since_epoch(), end);
   const uint64_t bits = draw(env_.seed, static_cast<uint64_t>(Stream::kPriority), number(),

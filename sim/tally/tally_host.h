@@ -37,8 +37,9 @@ class TallyHost final : public Host, private tally::Network {
   // Returns true if this host's disk has ever silently lost a write. The node may then lack log
   // entries that it has acknowledged, and the simulator must not report this as a bug in the node.
   bool has_lost_write() const { return lost_index_ != LogIndex(0); }
-  // Returns the number of a write batch that this node's log has certainly reached. If the log ends
-  // at an earlier batch when the node starts, the node knows that it has lost data.
+  // A node writes its log in numbered batches. Returns a batch number that this node is known to
+  // have reached. If its log ends before that batch at startup, the node knows that it has lost
+  // data.
   uint64_t known_batch() const { return known_batch_; }
   // The id of the node's data directory. It changes when the fault NEW_DISK replaces the directory.
   uint64_t directory_id() const { return directory_id_; }

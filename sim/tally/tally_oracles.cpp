@@ -75,9 +75,9 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const Media before = std::move(watched.media);
-  // The term and vote that the node must remember. If disk damage has erased them, use the values
-  // from before the damage: the node must either have them back, say from a backup, or report the
-  // loss.
+  // The term and vote that the restarted node must still know, unless it reports them as lost. If
+  // disk damage erased them earlier, expect the values from before the damage, which a backup may
+  // have restored.
   const HardState& promised = watched.votes_lost ? watched.lost.hard_state : before.hard_state;
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
   // term.
@@ -246,14 +246,13 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
   nodes_[host.number()] = std::move(fresh);
 }
 
-// Returns our record of the node `member`. That may be an earlier node on its host, which has since
-// lost its disk and been replaced.
+// Returns what the checks have recorded about `member`. If the member has lost its disk and a new
+// node has taken over its id, returns the record of the old node.
 const TallyOracles::Watched& TallyOracles::watched_as(const Member& member) const {
   const Watched& newest = nodes_[member.id.value() - 1];
   for (const Watched& earlier : newest.earlier) {
-    // Each node that has run on this host had its own data directory, so search by directory id.
-    // The group's original members are listed with the id 0. For them, return the first node in the
-    // loop, which is the oldest.
+    // Nodes that share a node id differ in the ids of their data directories. A member with
+    // directory id 0 has been in the group from the start, so it matches the first, oldest record.
     if (member.directory_id == 0 || member.directory_id == earlier.directory_id) return earlier;
   }
   return newest;
@@ -271,15 +270,15 @@ void TallyOracles::undamaged(const TallyHost& host, const std::string& message) 
           fmt::format("{}: {}", name_of(host), message));
 }
 
-// Called when disk damage has made a node forget its votes. Allows the node to vote again in terms
-// in which it was a candidate, provided that no other node has reached those terms.
+// Called when disk damage has made a node forget its votes. Drops our record of the votes that it
+// gave itself in terms that no other node has reached, so that voting again there is no violation.
 void TallyOracles::forget_candidacy(const TallyHost& host, Watched& watched) {
   Term reached;
   for (const Watched& other : nodes_) {
     if (&other != &watched) reached = std::max(reached, other.media.hard_state.term);
   }
-  // Voting twice in a term could normally elect two leaders. But in a term after `reached`, no
-  // other node can have voted for this node or followed it, so nobody relies on its vote.
+  // `reached` is the highest term that any other node has stored. In later terms, nobody can have
+  // voted for this node or followed it, so it is safe to forget that it voted for itself.
   std::erase_if(watched.votes,
                 [&](const auto& vote) { return vote.first > reached && vote.second == host.id(); });
 }
@@ -405,8 +404,8 @@ void TallyOracles::check_vote_shown(const TallyHost& host, Watched& watched, Ter
 // Called when the leader asks the node `to` to take over. Checks that the leader's whole log is
 // durable on that node.
 void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
-  // Skip the check if the leader has been removed from the group. Such a leader steps down as soon
-  // as its removal is committed, so it cannot wait for its successor to catch up.
+  // A leader that was removed from the group may hand over to a node that lacks entries. It steps
+  // down as soon as its removal is committed, so it cannot wait for that node to catch up.
   const Members& members = host.node().raft().members();
   const Member* member = members.find(to);
   if (!members.is_voter(host.id()) || member == nullptr) return;
@@ -419,8 +418,8 @@ void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
   if (log.last_index() <= chosen.snapshot_index) return;
   const uint64_t end = log.last_index().value();
   if (terms.size() >= end && (end == 0 || terms[end - 1] == log.last_term())) return;
-  // A node that lacks entries could lose the election. If it lacks only uncommitted ones, it could
-  // also win and overwrite them, although clients are waiting for them.
+  // The leader has chosen a successor that lacks entries. The successor could lose the election, or
+  // win it and overwrite uncommitted entries that clients are waiting for.
   violate("leadership", "a leader hands over to a node that lacks entries",
           fmt::format("{} asks n{} to take over; its log ends at {}, the media of n{} at {}",
                       name_of(host), to.value(), end, to.value(), terms.size()));
@@ -449,8 +448,8 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
   const Raft& raft = host.node().raft();
   Term claimed;
   if (reply.term < raft.term()) {
-    // `reply` is from an earlier term, so a new leader may have overwritten the entry since then.
-    // Use our copy of the terms from before that change.
+    // The node has moved to a newer term since it created `reply`, so a new leader may have
+    // overwritten the acknowledged entry. Look up the entry's term in our older copy of the log.
     if (match <= watched.terms.size()) claimed = watched.terms[match - 1];
   } else if (reply.match_index <= raft.log().last_index()) {
     claimed = raft.log().term_at(reply.match_index);
@@ -608,10 +607,11 @@ MemberChanges TallyOracles::member_changes() const {
 bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const auto& [since, members] = watched.members_at[i];
-    // A matching node id is not enough. The id may refer to an earlier node on the same host, which
-    // has lost its disk.
+    // A node that has lost its disk is replaced by a new node with the same id. So also use
+    // find_in() to check that the listed voter is this node, and not the one that it replaced.
     if (members.is_voter(host.id()) && host.find_in(members) != nullptr) return true;
-    // Stop at the newest list that the node knew to be committed before the current event.
+    // Stop if the node already knew before its current step that this list of members is committed.
+    // Older lists then no longer give it the right to begin an election.
     if (since <= watched.commit_index) break;
   }
   return false;
@@ -653,8 +653,9 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
   if (advanced > passed + drift + (entry.jumped - before->jumped).count()) {
     return violate("log time", "log time runs ahead of the clocks", told());
   }
-  // Timestamps must not fall behind either, unless the leader has changed. A new leader continues
-  // from the last timestamp in its log, so the time without a leader is left out.
+  // Check that the timestamps do not advance too slowly, but only if one leader wrote both entries.
+  // A new leader continues from the last timestamp in its log, so timestamps stand still while
+  // there is no leader.
   const bool same_leader =
       entry.term == before->term && raft.is_leader() && raft.term() == entry.term;
   if (same_leader && advanced < passed - drift) {
@@ -664,9 +665,9 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
 
 // Checks that a quorum has voted for this new leader.
 void TallyOracles::check_elected(const TallyHost& host, const Watched& watched) {
-  // Skip the check until the members change or a node loses its disk. Until then, the voters are
-  // fixed. So a term can have two leaders only if a node votes twice in it, and check_vote_shown()
-  // already detects that.
+  // There is no need to count the leader's votes if the members have never changed and no node has
+  // lost its disk. With fixed voters, a second leader requires a node to vote twice in one term,
+  // which check_vote_shown() detects.
   const bool is_first_group = std::all_of(nodes_.begin(), nodes_.end(),
                                           [](const Watched& each) { return each.earlier.empty(); });
   if (watched.members_at.size() == 1 && is_first_group) return;
@@ -718,8 +719,8 @@ bool TallyOracles::holds(const Watched& watched, LogIndex index, Term term) {
   const auto held = [&](const std::vector<Term>& terms) {
     return index.value() <= terms.size() && terms[index.value() - 1] == term;
   };
-  // The node may have acknowledged the entry before the damage. So it is not a bug if the leader,
-  // which may not know of the damage yet, counts this node when it commits the entry.
+  // A node that is repairing a damaged log still counts as holding the entries that it lost. It may
+  // have acknowledged them earlier, and a leader unaware of the loss may rightly commit them.
   return held(watched.media.terms) || (watched.repairing && held(watched.lost.terms));
 }
 
@@ -733,8 +734,8 @@ std::vector<NodeId> TallyOracles::media_holders(LogIndex index, Term term) const
 
 // Returns true if the entry with this index and term is durable on a quorum.
 bool TallyOracles::is_on_quorum(const Watched& watched, LogIndex index, Term term) const {
-  // If a later entry changes the members, a quorum of either the old or the new members is enough.
-  // The leader may have committed this entry before or after it began the change.
+  // The members may have changed after the entry at `index` was appended, and the leader may have
+  // committed it before or after the change. So accept a quorum of the old or of the new members.
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const LogIndex since = watched.members_at[i].index;
     const Members& members = watched.members_at[i].members;

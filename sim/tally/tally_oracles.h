@@ -116,9 +116,9 @@ class TallyOracles final : public Oracles {
     LogTime log_time;
     // The virtual time at which the entry was first seen in a log.
     VirtualTime seen_at;
-    // How far the clocks of all hosts had jumped forward in total, at the time `seen_at`. Simulated
-    // faults cause these jumps. A leader takes log_time from its clock, so check_log_time() must
-    // allow for them.
+    // The simulator sometimes makes a host's clock jump forward. This is the sum of all such jumps,
+    // on any host, before this entry was first seen. The entry's timestamp may be ahead by that
+    // much.
     Duration jumped;
   };
   struct Committed {

@@ -35,8 +35,9 @@ enum Aspect : uint64_t {
   kBounded = 10,
   kEdge = 11,
 };
-// A fake lane number, too high for any real lane. The random function bits() needs the number of a
-// client's lane, but some random choices belong to no client, such as the bounds of a counter.
+// Random choices are normally derived from a number that identifies a client's thread. Choices
+// about a counter itself, such as its bounds, use this number instead. It is too high to belong to
+// any thread.
 constexpr uint64_t kNameKey = 1'000'000;
 
 Increment increment_of(const ClientOperation& operation) {

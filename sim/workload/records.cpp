@@ -111,8 +111,9 @@ class RecordsModel final : public StateMachine {
       }
       std::istringstream stream(plain);
       stream >> verb >> table;
-      // Read "id" or "id@version", as in "put hosts h1@7". After a selector, which replaces the id,
-      // there is only a version to read, if any: "put hosts {env = a}@7".
+      // A request names its records by id ("put hosts h1@7") or by labels in braces ("put hosts
+      // {env = a}@7"). "@7" is an optional version. Read "h1@7" in the first case, and just "@7" in
+      // the second.
       if (begin == std::string_view::npos || text.substr(end + 1).starts_with('@')) stream >> id;
       const size_t at = id.find('@');
       if (at != std::string::npos) version = std::stoull(id.substr(at + 1));

@@ -63,10 +63,11 @@ class Cluster {
   virtual void start_local_reads() {}
   // Stops these clients when the simulator stops injecting faults.
   virtual void stop_local_reads() {}
-  // Submits the clients' answers for checking, after the last event.
+  // Call this at the end of the run. It passes the results of all local reads (reads by a client
+  // inside a node's process) to the code that checks whether clients got correct answers.
   virtual void finish_local_reads() {}
-  // Begins the next read of the client that shares a process with the node on `host`. Returns the
-  // request to pass to the node, or nullopt if the client has nothing to read.
+  // A client can run in the same process as a node. This function begins the next read of such a
+  // client on `host`. Returns the request for the node, or nullopt if there is nothing to read.
   virtual std::optional<Envelope> begin_local_read(const Host& /*host*/) { return std::nullopt; }
 };
 

@@ -496,17 +496,20 @@ bool FaultRunner::acts_on(size_t position, uint32_t number) const {
 // Returns true if the host `number` must stay down because of the fault env_.plan[position].
 bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   const Fault& fault = env_.plan[position];
-  // After a fault with an ordinal, such as "crash at the third sync", the node restarts at once. A
-  // MESSAGES fault never stops a node, although it sets `hit`.
+  // Two kinds of faults do not keep a node down after taking effect. After a fault with an ordinal
+  // ("crash at the third sync"), the node restarts at once. A MESSAGES fault only disturbs
+  // messages.
   const bool ends_by_itself = fault.has_ordinal() || fault.kind() == MESSAGES;
-  // Any other fault that has stopped the node at a disk call (`hit`) keeps it down until the fault
-  // ends.
+  // Some faults take the node down as soon as they begin. Others wait for a disk call, such as a
+  // sync, then stop the node and set `hit`. Unless `ends_by_itself`, the node stays down until the
+  // fault ends.
   const bool down = takes_down(fault) || (ongoing_[position].hit && !ends_by_itself);
   return down && acts_on(position, number);
 }
 
 // Applies all active faults to the host's disk. If several faults slow the disk down or limit its
-// space, the most severe one wins.
+// space, the most severe one wins. A fault that crashes the node or fails a sync does so only once,
+// and is skipped afterwards.
 void FaultRunner::set_disk_faults(Host& host) {
   Host::DiskFaults faults;
   Host::CrashPoints points;
@@ -514,7 +517,6 @@ void FaultRunner::set_disk_faults(Host& host) {
     const Fault& fault = env_.plan[position];
     const Ongoing& ongoing = ongoing_[position];
     if (!acts_on(position, host.number())) continue;
-    // A crash or a failed sync happens only once per fault, so those cases below check `hit`.
     if (fault.kind() == SLOW_DISK) {
       faults.slowdown = std::max(faults.slowdown, static_cast<uint32_t>(fault.factor()));
     } else if (fault.kind() == CRASH_POINT && !ongoing.hit) {

@@ -45,7 +45,8 @@ void FaultRunner::count_note(const Host& host, NoteKind kind) {
     }
     ongoing.subject = host.number();
     if (--ongoing.notes_left == 0) {
-      // The fault has seen enough notes, so queue it to begin.
+      // The event that the fault was waiting for, such as the third election, has now happened. So
+      // stop waiting, and queue the fault to begin.
       disarm(position);
       due_.push_back(position);
     }

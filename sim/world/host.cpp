@@ -197,7 +197,8 @@ void Host::set_deadline(Time deadline) {
 // Makes sure that a timer event is scheduled at or before the node's deadline.
 void Host::rearm() {
   if (deadline_ == kNever) return;
-  // This shortcut for the check below avoids the slow division in first_at_or_after().
+  // If a timer event is already scheduled before the deadline, there is nothing to do. Testing this
+  // first avoids the slow division in first_at_or_after().
   if (timer_at_ != VirtualTime::max() && local(timer_at_) < deadline_) return;
   const VirtualTime at = std::max(first_at_or_after(deadline_), env_.queue.now());
   // Keep an earlier event: when it fires, on_timer() schedules the next one. Nodes postpone their

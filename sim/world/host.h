@@ -144,9 +144,9 @@ class Host : public tally::Clock, private SimDiskHost {
   // REQUIRES: this host has had such a crash.
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
-  // The following functions pass an event to the node, which may handle it later, together with
-  // others. They return true if the node ran at once and is still up. last_notes() then says what
-  // it did.
+  // The following functions pass an event to the node. They return true if the node has handled it
+  // at once, without crashing or stopping. last_notes() then says what the node did. The node may
+  // instead handle the event later, together with others.
 
   bool on_deliver(Packet&& packet);
   bool on_timer(uint64_t generation);
@@ -253,8 +253,9 @@ class Host : public tally::Clock, private SimDiskHost {
   const HostEnv env_;
   SimDisk disk_;
   std::string refusal_;
-  // A node may not notice disk damage until it restarts. This is the value that start_count() will
-  // have after that restart. It is 0 if there is no damage, or the node has recovered.
+  // Damage to the disk may go unnoticed until the node's next start. This is the number of that
+  // start: 4 if the damage happened after the third start. It is 0 if there is no damage, or the
+  // node has recovered.
   uint64_t damage_shows_at_ = 0;
   // An old copy of the disk, made by copy_disk(). A fault of kind OLD_COPY later puts it back. A
   // fault of kind NEW_DISK discards it, because the host then runs a new node, to which the copy

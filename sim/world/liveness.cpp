@@ -84,11 +84,13 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  // Can the undamaged nodes elect a leader? are_quorum() alone is too strict, because it demands a
-  // majority even in a removed node's outdated list of members. So are_able() is enough, too.
+  // Test whether the undamaged nodes can elect a leader. are_quorum() demands a majority in every
+  // node's list of members, even an outdated list. That can be too strict, so also try are_able(),
+  // which looks for one candidate that could win.
   if (env_.oracles.are_quorum(whole) || are_able()) {
     // A node that has lost its term and vote can be repaired only with the help of all other nodes.
-    // `all` is true if every node takes part in this phase, and only one of them is damaged.
+    // `all` says whether that help is available: every node takes part, and all but one are
+    // undamaged.
     const bool all = healed_.size() == env_.hosts.size() && whole.size() + 1 == env_.hosts.size();
     // Do not demand progress from nodes that have failed to start or cannot be repaired.
     std::erase_if(healed_, [&](uint32_t number) {
@@ -172,7 +174,8 @@ void LivenessPhase::ask_for_increment() {
 }
 
 void LivenessPhase::see_note(const Host& host, const Note& note) {
-  // A request to take over as leader, so soon after the faults, may excuse a change of leader.
+  // Once the faults have ended, a change of leader normally fails the run. But a request to take
+  // over that arrives within one election timeout may still stem from a fault. So allow one change.
   if (note.kind == NoteKind::transfer_received && env_.queue.now() < begun_at_ + timeout_max()) {
     is_old_transfer_ = true;
   }

@@ -58,8 +58,9 @@ class LivenessPhase {
   void begin(const std::vector<int64_t>& healed);
   // Call this for each event that a node reports during this phase.
   void see_note(const Host& host, const Note& note);
-  // Call this after each event of this phase. Sets the next goal if the nodes have reached the
-  // current one, or extends the deadline if they have only made progress.
+  // Call this after each event once the faults have ended. If the nodes have reached their current
+  // goal, such as committing a command, sets the next goal. If they have only got closer, extends
+  // their deadline.
   void after_event();
   // Call this for each kPhase event, which marks the deadline of a goal. Decides whether the nodes
   // have passed, have failed, or get more time.
@@ -103,8 +104,9 @@ class LivenessPhase {
   // True if the nodes were already given extra time to make progress, because the leader had a
   // backlog of requests (see has_backlog()). This is allowed only once.
   bool has_waited_for_backlog_ = false;
-  // True if a node was asked to take over as leader just after the faults ended. A fault may still
-  // have caused this, so one change of leader does not fail the run.
+  // Once the faults have ended, a change of leader normally fails the run. If this is true, one
+  // change is allowed: a node has received a request to take over that may date from the time of
+  // the faults.
   bool is_old_transfer_ = false;
   VirtualTime begun_at_{};
   // The hosts that the simulator has reconnected and restarted for this last phase of the run. They
@@ -114,8 +116,9 @@ class LivenessPhase {
   // - Usually, the nodes must make progress by this time. Whenever they do, it is moved later.
   // - If the goal is kStay, the current leader must remain the leader until this time.
   VirtualTime deadline_{};
-  // Only log entries up to this index count as progress (see work_done()). It is the highest index
-  // that any healed node had at the last call of wait_for_work().
+  // The highest log index on any participating node when the simulator began to wait for progress.
+  // Later entries do not count as progress, because clients' retries add entries even to a stuck
+  // cluster.
   LogIndex work_end_;
   // The highest value that work_done() has returned during the current wait. That function counts
   // stored, committed and applied entries, and received snapshot pieces. So a higher value means
@@ -130,9 +133,9 @@ class LivenessPhase {
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // When the healed nodes first had the same log and state, or nullopt until then. The time limit
-  // for handing over to a voter with a higher priority starts here, because no voter has to catch
-  // up any more.
+  // The time at which all participating nodes first had the same log and state, or nullopt until
+  // then. From this time on, the leader has a limited time to hand leadership to any voter with a
+  // higher priority.
   std::optional<VirtualTime> equal_since_;
 };
 

@@ -13,8 +13,8 @@ namespace {
 
 // Returns what a successful answer contains.
 std::string value_in(const ClientResponse& response, const Workload& workload) {
-  // Two kinds of requests get only a log index as their answer, with an empty `reply`: opening a
-  // session, and asking a node for a read index.
+  // For two kinds of requests, the result is a log index and `reply` is empty: asking for a read
+  // index, and opening a session (the index serves as the session's number).
   if (response.reply.empty()) return fmt::format("{}", response.index.value());
   return workload.reply_text(response.reply);
 }
@@ -237,8 +237,9 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
-  // Record whether the node has answered a read from its own data. If it is only passing on the
-  // leader's answer, that answer appears in `causes` as "to <request>".
+  // Record whether the node has answered a read from its own data. A node that only passes on the
+  // leader's answer has just received that answer, so its list of inputs (`causes`) contains a text
+  // like "to get c0".
   node.read |=
       request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
 }

@@ -54,8 +54,9 @@ class Narrator {
   // Tells the trace why the node's code is about to run. `text` describes the reason. If the node
   // has received a message, call cause_message() instead.
   void cause(const Host& host, std::string text);
-  // Call this when the node wakes up to handle its input. The node's next trace line needs a reason
-  // why the node ran. If none was recorded yet, such as a message, the line just says "wakes up".
+  // Call this when the node wakes up to handle its input. It records "wakes up" as the reason that
+  // the trace gives for running the node, unless a reason such as a received message is already
+  // recorded.
   void cause_wake(const Host& host);
   // The narrator collects a node's inputs, such as "a disk call completed", and prints them after
   // the node has run. Call this to discard them if the node went down before handling them.
@@ -92,9 +93,9 @@ class Narrator {
   void client_receives(VirtualTime at, const Packet& packet, Duration late_by);
 
   // Writes one line about `who`, such as "fault" or "client 0", to the trace.
-  // - `noise` marks a random message loss, which `tallysim explain` treats like a fault: both can
-  //   cause a failure.
-  // - `notes` lists the kinds of events that `who` has reported, if `who` is a node.
+  // - `noise` is true if the line reports a random message loss. `tallysim explain` then considers
+  //   the line a possible cause of a failure.
+  // - `notes` lists what a node has reported in this step, such as `became_leader`.
   void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
             std::vector<NoteKind> notes = {});
 

@@ -246,8 +246,8 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   if (!has_sessions_ || lane.operation.manner() == ClientOperation::KEYED ||
       lane.operation.manner() == ClientOperation::ASKED) {
     const uint64_t key = bits(lane.id.lane, lane.id.sequence, kKey);
-    // Once an idempotency key has expired, the nodes may execute its command a second time. That is
-    // harmless only for an increment by 0. So give only these commands a short-lived key.
+    // Once an idempotency key has expired, the nodes may execute its command a second time. So use
+    // a short-lived key only for an increment by 0, which does no harm if executed twice.
     const bool is_harmless = lane.operation.has_add() && lane.operation.add() == 0;
     const Duration lifetime =
         is_harmless ? ms(params_.workload().attempt_timeout_ms()) : kKeyLifetimeMax;
@@ -260,7 +260,8 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   // A REUSED operation makes a deliberate mistake: it sends a new command with the sequence number
   // of an earlier one.
   const ExecuteRequest& newest = client.newest;
-  // The same command with the same number would be a correct retry, so the commands must differ.
+  // To misuse a sequence number on purpose, the client needs a command that differs from the one it
+  // last sent with that number. Sending the same command again would just be a correct retry.
   const bool differs = !client.newest_reused && newest.command.view() != execute.command.view();
   if (lane.operation.manner() == ClientOperation::REUSED && newest.sequence != 0 && differs) {
     client.newest_reused = true;
@@ -277,8 +278,8 @@ void SimClients::guess_session(uint32_t number, const Lane& lane) {
   ExecuteRequest guess = newest;
   guess.session.secret.low ^= 1;
   ++guess.sequence;
-  // If the nodes execute this command, the simulator's checks find an effect that no client has
-  // asked for.
+  // The nodes must reject this forged request. Give it a command that changes the state, so that
+  // the simulator notices if a buggy node executes it anyway.
   guess.command = Bytes::passing(work_.forged_command(lane.operation));
   send_once(number, lane, std::move(guess));
 }
@@ -308,8 +309,9 @@ void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
   const Duration restart_max = ms(params_.workload().attempt_timeout_ms());
   const Duration drawn(static_cast<int64_t>(scale(bits(lane.id.lane, lane.id.sequence, kRestart),
                                                   static_cast<uint64_t>(2 * restart_max.count()))));
-  // In half of the cases, the restart is instant. This request and the one from resume() then
-  // arrive almost together, often at different nodes.
+  // Schedule the client's restart. `drawn - restart_max` is negative half of the time, which makes
+  // the restart instant. The client's requests from before and after the restart then arrive almost
+  // together, often at different nodes.
   queue_.push(queue_.now() + std::max(Duration(0), drawn - restart_max),
               EventKind::kClientOperation, number, lane_number);
 }
@@ -384,10 +386,12 @@ void SimClients::check_expired(SimClient& client, const SessionId& own_session, 
   const bool left = std::any_of(sends.begin(), sends.end(), [](const Client::Send& send) {
     return std::holds_alternative<CloseSessionRequest>(send.request.operation);
   });
-  // `own_session` is the session that the client had before the answer.
+  // If the answer "session expired" has made the client give up `own_session`, check that this
+  // session has really expired. Skip the check if the client is closing the session itself
+  // (`left`).
   if (!left && client.client->session() != own_session) oracles_.on_expired(own_session, index);
-  // The answer may instead be about a session that an operation has named explicitly, such as
-  // `kept_session`.
+  // A command that must survive a restart of the client uses a separate session. If such a command
+  // has ended with "session expired", check that its session has really expired.
   for (const Client::Done& done : client.client->dones()) {
     if (done.reason != Reason::kExpired) continue;
     const SessionId& session = client.lanes[done.operation_id].numbered.session;
@@ -417,7 +421,8 @@ bool SimClients::take_timer(uint32_t number, uint64_t generation) {
   if (generation != client.timer_generation) return false;
   client.timer_at = VirtualTime::max();
   if (now() >= client.client->deadline()) return true;
-  // The client now wants to wake later, so schedule an event for that time.
+  // The client has postponed its deadline since this timer event was scheduled. So do not wake the
+  // client yet. flush() schedules a new timer event for the new deadline.
   flush(number);
   return false;
 }
@@ -480,9 +485,9 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (!has_sessions_ && !probe_done_) {
-        // The last client is testing whether the nodes can commit, without success so far. It must
-        // not resend its command, because nodes without sessions might execute it twice. So start a
-        // new command, which may take effect in addition to the old one.
+        // This client tests whether the nodes can commit again, and its command has not succeeded.
+        // Nodes that do not support sessions might execute a resent command twice, which would
+        // count as a bug. So send a new command, which is recorded as a separate operation.
         begin_probe();
       }
     }
@@ -541,9 +546,9 @@ void SimClients::record(Client::Done& done, Lane& lane) {
   // The client never sent a request for this operation. Count it as failed, but do not record it,
   // because it cannot have had any effect.
   if (!first_sent_at) return count(Operation::Status::kFailed);
-  // If `sent_before` is set, `done` describes only a follow-up: a retry, or a question about the
-  // outcome. Even if the follow-up was not applied or found its session or key expired, the
-  // original may have been executed.
+  // If the client has sent the command before, `done` reports only on a later retry or a question
+  // about the outcome. Then "not applied" or "expired" decides nothing, because the first request
+  // may still have been executed.
   const bool undecided =
       sent_before && (done.outcome == Outcome::kNotApplied || done.reason == Reason::kExpired);
   count(work_.record(lane.id, lane.operation,

@@ -117,11 +117,13 @@ class SimClients {
     // The idempotency key of the current command: a random id by which the nodes recognise a
     // repeated request. Only some commands have one (see as_request()).
     Client::Execute::Keyed key;
-    // The session and sequence number of a RESUMED command, with which the client can repeat the
-    // request after its restart. The sequence number is 0 until the command has been sent.
+    // In some operations, the client restarts right after sending a command. It keeps the command's
+    // session and sequence number here, so that it can repeat the request afterwards. The sequence
+    // number is 0 until the command has been sent.
     Client::Execute::Numbered numbered;
-    // When the original command was sent, if the client later repeats it or asks for its outcome.
-    // The history uses this as the operation's start, because the original may have been executed.
+    // The time at which the command was first sent. Set only if the client follows up with a retry
+    // or a question about the outcome. The operation counts as starting at this time, because the
+    // first request may have been executed.
     std::optional<Time> sent_before;
     // The operations that this lane must execute, in order, if the run was given a fixed list.
     // Empty if the operations are chosen at random.

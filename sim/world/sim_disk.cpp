@@ -75,8 +75,9 @@ void SimDisk::free_unreferenced_files() {
     if (std::any_of(names_.begin(), names_.end(), refers)) continue;
     if (std::any_of(media_names_.begin(), media_names_.end(), refers)) continue;
     if (file.first_op != kNone || std::any_of(name_changes_.begin(), name_changes_.end(), refers)) {
-      // A disk call or an unsynced directory change still refers to this deleted file. Set the flag
-      // again, so that the next call retries.
+      // This deleted file cannot be freed yet, because a disk call or an unsynced directory change
+      // still refers to it. Set names_dropped_, so that this function tries again the next time it
+      // runs.
       names_dropped_ = true;
       continue;
     }
@@ -216,7 +217,9 @@ bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskSta
   if (frozen_) return false;
   host_.disk_point(is_sync(call) ? DiskPoint::kBeforeSync : DiskPoint::kBeforeWrite, name);
   if (frozen_) return false;
-  // `slot` is kNone for a missing file, and for a call on the directory.
+  // Identify the call by its file (`key`) and a serial number, so that the simulator can decide
+  // whether it should fail. `slot` is kNone if the file is missing, or if the call acts on the
+  // directory, as a rename does.
   const uint64_t key = slot == kNone ? 0 : files_[slot].key;
   const uint64_t ordinal = slot == kNone ? directory_ordinal_++ : files_[slot].ordinal++;
   // The simulator may make the call fail. The caller finds the error in `status`.

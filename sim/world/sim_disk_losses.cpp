@@ -51,8 +51,9 @@ void SimDisk::settle(File& file, uint64_t covered) {
   for (; count < file.dirty.size() && file.dirty[count].ordinal < covered; ++count) {
     const Dirty& dirty = file.dirty[count];
     resized = resized || dirty.size_after != file.media.size();
-    // This change may become the file's newest durable write, so protect it from simulated damage.
-    // A node would mistake such damage for a write that a crash has interrupted.
+    // Faults damage only bytes before `newest_offset`, because damage in a file's newest write
+    // looks like an interrupted write and goes undetected. This change may end up as the newest
+    // write, so keep faults away from it.
     file.newest_offset = std::min(file.newest_offset, dirty.offset);
     size_most = std::max(size_most, dirty.size_after);
     if (dirty.bytes == 0) continue;
@@ -91,7 +92,8 @@ void SimDisk::settle(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
-// Updates losses_ for the first `count` elements of file.dirty, after a crash or a failed sync.
+// After a crash or a failed sync, counts for the statistics how many of the file's first `count`
+// unsynced changes are writes that were lost completely, or in part.
 // REQUIRES: reached_[i] is the number of sectors of file.dirty[i] that have reached the disk.
 void SimDisk::count_losses(const File& file, size_t count) {
   for (size_t i = 0; i < count; ++i) {
@@ -128,14 +130,15 @@ SimDisk::Spot SimDisk::spot(uint64_t place, std::string_view prefix) const {
   for (const Name& entry : media_names_) {
     if (entry.name.substr(0, prefix.size()) != prefix) continue;
     candidates.emplace_back(entry.name, entry.file);
-    // Leave out the file's newest write and everything after it. A node would mistake damage there
-    // for a write that a crash has interrupted.
+    // Count the bytes that a fault may damage: only those before the file's newest write. A node
+    // could not detect damage in that write, because it would look like a write interrupted by a
+    // crash.
     total += std::min<uint64_t>(files_[entry.file].newest_offset, files_[entry.file].media.size());
   }
   if (total == 0) return {};
   std::sort(candidates.begin(), candidates.end());
-  // `place` is an offset into these files, taken in the order of their names. It wraps around if it
-  // is too large.
+  // Think of the bytes that may be damaged as one sequence, file after file in the order of their
+  // names. `place` selects one byte of this sequence, and wraps around if it is too large.
   uint64_t left = place % total;
   for (const auto& [name, slot] : candidates) {
     const File& file = files_[slot];
@@ -164,8 +167,8 @@ std::string SimDisk::misdirect(uint64_t place, std::string_view prefix) {
   // Returns the start and the length of the range to damage: the sector that contains `offset`.
   const auto sector = [](const File& file, uint64_t offset) {
     const uint64_t begin = offset / kSectorBytes * kSectorBytes;
-    // Stop before the file's newest write. A node would mistake damage there for a write that a
-    // crash has interrupted.
+    // The range to damage must end before the file's newest write. A node could not detect damage
+    // in that write, because it would look like a write interrupted by a crash.
     const uint64_t most = std::min<uint64_t>(file.newest_offset, file.media.size());
     return std::pair(begin, std::min(begin + kSectorBytes, most) - begin);
   };
@@ -251,7 +254,9 @@ void SimDisk::crash() {
     if (file.used) settle(file, file.ordinal);
   }
   if (!name_changes_.empty()) {
-    // The serial number of the oldest unsynced change gives each crash a new random number.
+    // Choose at random how many unsynced directory changes survive the crash. The choice is derived
+    // from names_ordinal_, a running count of directory changes, so that each crash gets a
+    // different random number.
     const uint64_t bits =
         host_.disk_draw(0, names_ordinal_, static_cast<uint64_t>(DiskAspect::kCrashNames), 0);
     const uint64_t survivors = scale(bits, name_changes_.size() + 1);
@@ -301,8 +306,9 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // Simulated damage must not hit the file's newest write. We have just erased that write, and do
-  // not know where the previous one begins. So protect the whole file until it is written again.
+  // Faults must not damage a file's newest write, because a node could not detect that. Erasing a
+  // write makes an earlier one the newest, and its offset is unknown. So protect the whole file
+  // until it is written again.
   files_[slot].newest_offset = 0;
 }
 

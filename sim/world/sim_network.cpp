@@ -107,9 +107,8 @@ void SimNetwork::record(NetworkAspect effect) {
 }
 
 bool SimNetwork::is_forced(NetworkAspect aspect) const {
-  // The network converts only some messages to bytes (kCodec), and can corrupt only those. So a
-  // message must be converted whenever force() wants it corrupted. To answer for kCodec, therefore,
-  // look up kCorrupt.
+  // The network encodes only some messages as bytes (kCodec), and can corrupt only those
+  // (kCorrupt). So a message that is forced to be corrupted is also forced to be encoded.
   if (aspect == NetworkAspect::kCodec) aspect = NetworkAspect::kCorrupt;
   return (forced_mask_ >> static_cast<int>(aspect) & 1) != 0;
 }
@@ -130,7 +129,9 @@ void SimNetwork::force(const std::vector<NoiseEvent>& noise) {
   }
 }
 
-// The first step of send(). Sets `sending_` and `forced_mask_` for this message.
+// The first step of sending a message. Stores the message's link, time and type in `sending_`. Also
+// looks up which effects, such as a loss or a delay, were ordered in advance for this message, and
+// stores them in `forced_mask_`.
 void SimNetwork::begin_send(uint32_t link_number, const Packet& packet) {
   Link& way = links_[link_number];
   const int64_t now_us = queue_.now().time_since_epoch().count() / 1000;
@@ -253,7 +254,8 @@ std::optional<SimNetwork::Strike> SimNetwork::find_strike(uint32_t from, uint32_
         (strike.types >> type & 1) != 0 ||
         std::find(strike.names.begin(), strike.names.end(), name) != strike.names.end();
     if (!matches || strike.left == 0 || !strike.links[from * node_count_ + to]) continue;
-    // Count the message against the fault's limit, and remember it for take_struck().
+    // The fault may disturb only a limited number of messages, and this message is one of them.
+    // Also record the message, so that the trace can report it later.
     --strike.left;
     struck_.push_back({strike.id, from, to, name});
     return strike;

@@ -289,13 +289,14 @@ void World::after_step(Host& host) {
   narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
 }
 
-// Extends the safety phase if the clients have received almost no answers, because such a run would
-// prove nothing. Returns true if it has extended the phase.
+// Called when the main part of the run (the "safety phase") is due to end. Makes it last longer if
+// the clients have received almost no answers, because the run would then prove nothing. Returns
+// true if it has done so.
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;
-  // Extend only runs that have a "calm" period without faults. The clients should get answers in
-  // that period, but random message loss can prevent this.
+  // A run may include a "calm" period without faults, so that clients get some answers. Random
+  // message loss can still prevent those answers. Only runs with such a period get extra time.
   const bool has_calm = params.faults().calm_start_ms() > 0 || params.faults().calm_end_ms() > 0;
   const bool has_random_clients = spec_.operations.empty() && params.workload().clients() > 0;
   const bool has_answers = clients_.counts().ok + clients_.counts().rejected > 1;

@@ -9,8 +9,9 @@ void World::judge() {
   clients_.finish();
   cluster_->finish_local_reads();
   if (story_ != nullptr) workload_->add_requests_to(*story_);
-  // After a violation, the workload checks nothing. It still stores the clients' operations, so
-  // that people can investigate the failure.
+  // If the run has already broken a rule, the clients' answers need no checking. Call judge()
+  // anyway: in this case it only stores the clients' operations in `result_`, so that people can
+  // investigate the failure.
   if (oracles_.violation()) return workload_->judge(nullptr, oracles_, result_);
   const Host& host = liveness_.most_applied();
   const bool recovered = host.has_node() && !liveness_.is_excused() && cluster_->has_status();

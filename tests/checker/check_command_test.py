@@ -234,7 +234,8 @@ class Verdicts(unittest.TestCase):
         # In STALE, a get that begins at time 20 misses an increment that returned at time 10. This
         # is allowed only if the clock error is so large that the two may have overlapped.
         self.assertEqual(run(STALE, "--max-clock-error", "4").returncode, 1)
-        # An error of 5 is just enough: 10 + 5 = 20 - 5.
+        # The increment returned at time 10, and the get began at time 20. If clocks can be off by
+        # 5, both may have happened at time 15, so the get may miss the increment.
         self.assertEqual(run(STALE, "--max-clock-error", "5").returncode, 0)
 
     def test_standard_input(self):
@@ -330,7 +331,8 @@ class Refusals(unittest.TestCase):
         # first argument of add() is the client.
         lines = [add(9, 1, 0, 1, 1, 1), add(9, 1, 2, 3, 1, 2), add(8, 1, 0, 9, 1, 3),
                  add(8, 2, 5, 9, 1, 4), add(1, 1, 0, 1, 1, 5), add(1, 1, 2, 3, 1, 6)]
-        # The checker examines client 1 first, but must still name the earliest wrong line.
+        # The checker goes through the input client by client, so it finds the mistake of client 1
+        # (line 6) first. It must still report the earliest wrong line, which is line 2.
         self.refused(lines_of(lines) + "oops\n", "history.jsonl:2: client 9", "twice")
         self.refused(lines_of(lines[2:]), "history.jsonl:2: client 8", "at once")
         self.refused("oops\n" + lines_of(lines), "history.jsonl:1: found")

@@ -178,8 +178,9 @@ TEST(CheckerHandMade, UnknownSaysWhereAndWhy) {
   EXPECT_EQ(check_history(history, {}).verdict, Verdict::kOk);
 }
 
-// A get returns a value that takes about 50,000 unanswered increments to explain. The checker must
-// handle them in bulk, without a search step or a stack frame for each one.
+// About 50,000 increments got no answer, and a read returns a value that is possible only if nearly
+// all of them took effect. The checker must handle them in bulk, without a search step or a stack
+// frame for each one.
 TEST(CheckerHandMade, AGapThatTakesThousands) {
   constexpr int64_t kThreeCount = 50'000;
   History history;
@@ -221,7 +222,9 @@ TEST(CheckerHandMade, MemoryRunsOutWithAReason) {
   }
 }
 
-// The checker must explain many rejected increments with a single search.
+// 200 increments were rejected for exceeding the counter's upper bound. That is correct only if
+// some unanswered increments had raised the counter. The checker must search for those once, and
+// not again for each rejection.
 TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   History history;
   // These increments got no answer, so any of them may have raised the counter.
@@ -239,8 +242,9 @@ TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   for (size_t i = 0; i < history.size(); ++i) history[i].client = i;
   const CheckResult result = check_history(history, {});
   EXPECT_EQ(result.verdict, Verdict::kOk) << result.reason;
-  // It is enough to search for the highest counter value that any rejection needs. This value also
-  // explains the other 199.
+  // If the counter was high enough to reject the smallest of the 200 increments, it was high enough
+  // to reject them all. So the checker has to find only one such counter value, which takes few
+  // steps.
   EXPECT_LT(result.states_visited, 1000u);
 }
 

@@ -111,8 +111,8 @@ TEST(CheckerOracle, AgreesOnSmallHistories) {
     for (size_t culprit : result.culprits) EXPECT_LT(culprit, small.history.size());
     if (!result.culprits_contradict) continue;
     ++contradiction_count;
-    // The checker claims that the culprits contradict each other. If so, the history must still be
-    // a violation without the answers to all other operations.
+    // The checker blames a few operations (the culprits) whose answers contradict each other. To
+    // verify this, erase the answers of all other operations. The history must still be incorrect.
     const TestCase open = with_only_culprits(small, result.culprits);
     if (oracle_accepts(open.history, open.options)) {
       ++disagreement_count;

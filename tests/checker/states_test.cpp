@@ -36,7 +36,8 @@ class CheckerStates : public testing::Test {
   void SetUp() override {
     next_.clear();
     space_.make_start(direct_);
-    // Build detour_ from the start state by applying both unanswered increments.
+    // `direct_` is the start state, so copy it. Then execute two unanswered increments, +1 and -1,
+    // on the copy. Each expand_closure() adds the possible next states, and keep_from() keeps one.
     detour_ = direct_;
     space_.expand_closure(detour_, 0);
     keep_from(detour_, 1, kClassCount);
@@ -53,7 +54,7 @@ class CheckerStates : public testing::Test {
   StateSpace space_{ops_, budget_};
   // The search state in which neither the +1 nor the -1 was executed.
   Layer direct_;
-  // The search state in which both were executed, so that the counter is 0 again.
+  // The search state after two unanswered increments, +1 and -1, have taken the counter back to 0.
   Layer detour_;
   Layer next_;
 };
@@ -97,7 +98,8 @@ CounterOps ops_behind_three(int64_t last_invoke) {
   return ops;
 }
 
-// Returns how many ways the checker finds to explain the history from ops_behind_three().
+// Returns how many ways the checker finds to take a counter from 0 to 3 with three unanswered +1
+// increments, before time 10. The last increment is invoked at the time `last_invoke`.
 size_t several_lead_up(int64_t last_invoke) {
   const CounterOps ops = ops_behind_three(last_invoke);
   const CheckOptions options;

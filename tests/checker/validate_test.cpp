@@ -51,8 +51,8 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   EXPECT_EQ(validate_history(history), "");
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) is open");
-  // Operation 0 begins at time 0 and never returns. If operation 1 begins and ends at time 0, the
-  // client may have finished it first, so the two do not overlap.
+  // Operation 0 begins at time 0 and never returns. Let operation 1 both begin and end at time 0.
+  // This is valid, because operation 1 may have ended just before operation 0 began.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");
@@ -144,8 +144,9 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // This order increments counter A, uses counter B, and then reads 0 from A. After the reset, this
-  // wrong answer would look correct.
+  // This order increments counter A, uses counter B, and then wrongly reads 0 from A. The verifier
+  // starts from 0 whenever the counter changes, so accepting such an order would hide the wrong
+  // read.
   history_[1].value = 0;
   expect_wrong({0, 3, 1}, "do not stand together");
 }

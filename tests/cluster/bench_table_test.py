@@ -83,13 +83,13 @@ def expect_judged():
 
 def main():
     expect_judged()
-    # Each system has one speed for each of three rounds. In round 2, both drop to half their speed,
-    # as on a busy computer.
+    # Made-up benchmark results: the operations per second of our system and of a competitor, in
+    # three rounds. In round 2, both run at half speed, as on a busy computer.
     results = {OURS: runs(2000, 1000, 3000), THEIRS: runs(1000, 500, 1000, syncs=None)}
     lines, compared, verdicts = line(results, ">=", 2)
     expect(len(lines), 3, "lines")
-    # To cancel out such noise, the table compares the systems round by round: 2000/1000, 1000/500
-    # and 3000/1000. The median of these ratios is 2.
+    # The table divides our speed by theirs in each round, so that a round in which both are slow
+    # does no harm. The ratios are 2, 2 and 3, and their median is 2.
     expect(compared[1], "2.00 x theirs (2.00..3.00)", "ratio")
     expect(verdicts[1:], [">= 2: reached", ""], "at the bound")
     expect("2,000" in lines[1] and "1,000..3,000" in lines[1], True, "median and spread")

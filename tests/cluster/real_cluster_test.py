@@ -122,8 +122,8 @@ def test_a_key_counts_once():
         refused = ("inc", "empty", "-1", "--once", "order-4711", "--min", "0")
         cluster.ctl(*refused, code=5)  # the counter would fall below 0
         cluster.ctl("inc", "empty", "5")
-        # Now the counter is high enough. The increment must still be refused, and the message must
-        # explain why.
+        # Repeat the refused decrement with the same idempotency key. The counter would now stay
+        # above 0, but the cluster must return its first answer again, and say so.
         said = cluster.ctl(*refused, code=5).stderr
         expect("the answer to the first increment with this key" in said, said)
         outcome = ("outcome", "stock", "--once")
@@ -373,8 +373,9 @@ def test_a_damaged_node_meets_a_replaced_leader():
         cluster.ctl("transfer", "1")
         # Node 5 comes back with a damaged log, so it asks nobody for votes.
         cluster.start(5)
-        # Node 5 must still learn from the others that the new node 1 is a member. Otherwise, it
-        # would refuse its leader, and never be repaired.
+        # Node 1 was replaced while node 5 was down, and now leads. Node 5 must learn of the
+        # replacement from its peers, or it would reject the leader that has to repair its damaged
+        # log.
         wait_for(lambda: "follows n1" in cluster.log(5).partition("damaged")[2],
                  "the damaged node 5 follows node 1")
         cluster.wait_equal(limit=10)
@@ -437,8 +438,8 @@ def test_a_paused_node_meets_new_members():
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
         cluster.pause(3)
-        # Keep node 3 from hearing of node 4. The leader limits the unacknowledged data per
-        # follower, so after these 700 entries it sends the paused node no more.
+        # Node 3 is paused, and must miss the log entry that will add node 4. So write 700 entries
+        # first: the leader stops sending to a follower that has so many unacknowledged entries.
         cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.join(4)
         cluster.ctl("members", "add", f"4={cluster.address(4)}")
@@ -449,8 +450,8 @@ def test_a_paused_node_meets_new_members():
 
 
 def test_a_new_disk_gets_no_vote_from_a_stranger():
-    # Nodes 2 and 3 end up without data. They must not elect a leader, because committed data would
-    # be lost.
+    # In this test, node 2 loses its disk and node 3 is new, so only node 1 has the committed data.
+    # While node 1 is down, the two empty nodes must not elect a leader.
     with Cluster(BIN, flags=FAST) as cluster:
         for node in cluster.ids:
             cluster.kill(node)
@@ -591,8 +592,8 @@ def test_members_changes_are_refused_with_a_reason():
         expect("could not go on" in said and f"node {down}" in said, said)
         said = cluster.ctl("members", "replace", str(up), new, code=3).stderr
         expect(f"Did you mean to replace node {down}?" in said, said)
-        # The dead node comes back with an empty disk, so it must be added again in place of its old
-        # self.
+        # Restart the killed node with an empty disk. The group treats a node with an empty disk as
+        # a different member, so it must be added with `members replace`.
         shutil.rmtree(cluster.data(down))
         cluster.join(down)
         plan = cluster.ctl("--json", "members", "replace", str(down),
@@ -869,8 +870,9 @@ def test_a_full_disk_frees_what_it_can():
         flags = (*FAST, "--config", config.name)
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
-            # Write several log files that the node can delete later. It must delete a lot before it
-            # sees any free space, because this test fills even the file system's reserve for root.
+            # Write several log files that the node can delete when the disk is full. One is not
+            # enough: the first blocks that are freed only refill the file system's reserve for
+            # root, and do not count as free space.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
             # Before filling the disk, wait until the node has finished preparing its next log file,
             # wal-*.new. Otherwise, the node would give up on the unfinished file and free its
@@ -1080,8 +1082,9 @@ def test_the_file_node_and_the_log_are_of_one_directory():
         # differ.
         ids = [re.search(r"directory_id: (\d+)", file.read_text())[1]
                for file in (whole / "NODE", data / "NODE")]
-        # The node must notice this by itself. So stop its peers, which would otherwise reject the
-        # unknown id in NODE before the node has read its log.
+        # The node must notice by itself that its identity file and its log come from different data
+        # directories. Stop its peers, which would otherwise reject the node before it has read its
+        # log.
         others = [each for each in cluster.ids if each != node]
         for each in others:
             cluster.kill(each)
@@ -1214,7 +1217,8 @@ def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
         cluster.ctl("inc", "hits")
         cluster.kill(1)
         cluster.kill(3)
-        # Give node 3 the outdated copy. Node 1 stays down, so only node 2 can warn node 3.
+        # Replace node 3's data directory with an outdated copy. Node 1 stays down, so only node 2
+        # can tell node 3 that it has lost log entries.
         shutil.rmtree(cluster.data(3))
         shutil.copytree(cluster.home / "copy", cluster.data(3))
         cluster.start(2)
@@ -1245,8 +1249,8 @@ def test_an_outdated_directory_is_noticed_later():
         shutil.copytree(cluster.home / "copy", cluster.data(3))
         cluster.start(3)
         time.sleep(0.5)
-        # Node 3 must find out as soon as this first peer connects, before it sends the peer any
-        # other message.
+        # Node 3 is running on an outdated copy of its data directory. It must notice this and exit
+        # as soon as node 1 connects, before it sends node 1 any Raft message.
         cluster.start(1)
         process = cluster.processes.pop(3)
         expect(process.wait(timeout=20) == 3, cluster.log(3))
@@ -1282,8 +1286,8 @@ def test_the_log_says_that_a_follower_has_lost_entries():
             cluster.wait_equal()
             return f"n{node} lacks entry" in cluster.log(leader)
 
-        # Try several times, because a peer may tell the follower about its loss at startup. The
-        # leader then has nothing to notice, and logs nothing.
+        # The leader should log that a restarted follower has lost an entry. But it logs nothing if
+        # a peer has already warned the follower at startup, so try up to 20 times.
         expect(any(is_noticed_by_leader() for _ in range(20)), cluster.log(leader))
 
 

@@ -217,8 +217,9 @@ def test_strangers_leave_the_redis_ports_their_sessions():
 
         said = [count(node) for node in cluster.ids]
         expect(said == [b":1\r\n", b":2\r\n", b":3\r\n"], f"{said}")
-        # The attackers have opened as many sessions as they could. A node that restarts now must
-        # still be able to open the sessions that it needs to serve Redis clients.
+        # A node executes the commands of Redis clients in sessions of its own. It must be able to
+        # open these after a restart, although hostile clients have opened as many sessions as they
+        # could.
         cluster.kill(leader)
         cluster.start(leader)
         cluster.wait_leader()
@@ -319,14 +320,15 @@ def test_a_few_addresses_cannot_take_all_keys():
         expect(fill(14) == 1, "the last key")
         # There is no room for another idempotency key, so this increment is refused.
         lost = ("inc", "hits", "--once", "lost")
-        # The exit code can vary. If a follower forwards the increment, the outcome is "unknown"
-        # instead of "not applied": the network might duplicate the request, and the leader might
-        # refuse only one copy.
+        # Accept any exit code, because it depends on which node refuses. If a follower passes on
+        # the leader's refusal, it reports "unknown" instead of "not applied", since the leader
+        # might have executed a duplicate of the request.
         said = cluster.ctl("--timeout-ms", "2000", *lost, code=None).stderr
         expect("keys_full" in said, said)
         cluster.wait_equal()
-        # `tallyctl outcome` stores the unknown key in the reserved room, so that the increment
-        # cannot be applied after the user has got the answer.
+        # `tallyctl outcome` stores the key that it asks about, so that a delayed increment with
+        # this key cannot be applied after the answer. This must work even when there is no room
+        # left for the keys of increments.
         said = json.loads(cluster.ctl("--json", "outcome", "hits", "--once", "lost", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
         cluster.wait_equal()  # every node checks the limits with its own copy of the keys

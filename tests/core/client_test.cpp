@@ -146,11 +146,11 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
-  // A follower that forwarded the request reports the leader's refusal as "unknown". The network
-  // may have delivered the request twice, and the leader may have refused only one copy.
+  // The leader refuses the request, because it has no room for the key. The follower that forwarded
+  // the request reports "unknown", since the leader might have executed a duplicate of it.
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
-  // The client can trust the refusal, because its log index (7) shows that it comes from the log,
-  // and not from an outdated follower.
+  // The client must not retry. The answer has a log index, so the table of keys was really full
+  // when that entry was applied. The refusal is not just the guess of an outdated follower.
   expect_done(1, Outcome::kUnknown, Reason::kKeysFull);
 }
 

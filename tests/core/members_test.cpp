@@ -81,8 +81,8 @@ TEST(MemberLists, AReportOnlyAddsNodes) {
   // Only a peer's latest report counts. So an empty one withdraws what node 2 has said above.
   lists.add_report(NodeId(2), {LogIndex(900), {}});
   EXPECT_FALSE(lists.contains(NodeId(3), 99));
-  // A report counts only while its log index is higher than that of the node's own list. Node 1's
-  // report of node 3 has the index 9, so it no longer counts after this call.
+  // Node 1 has reported that node 3 was a member at log index 9. Once this node's own list of
+  // members reaches index 9 too, the report is no longer newer, and must be ignored.
   lists.set_own({LogIndex(9), {{.id = NodeId(1)}}});
   EXPECT_TRUE(lists.find(NodeId(3)).empty());
 }
@@ -188,8 +188,9 @@ TEST_F(RaftMembers, ALearnerThatHasNeverAnsweredGetsNoVoteEvenIfTheLogIsShort) {
   group.isolate(4);
   ASSERT_EQ(group.change_members(1, members_of({1, 2, 3, -4})), "");
   while (group.raft(1).is_changing_members()) group.run(1ms);
-  // If this learner replaced all voters, the group could never elect a leader again. The simulator
-  // found this bug with the seed 271017919.
+  // Node 4 has never answered, so it must not become the only voter. Every election would need its
+  // vote, and the group might never have a leader again. (The simulator found this bug with the
+  // seed 271017919.)
   EXPECT_EQ(group.change_members(1, members_of({4})),
             "node 4 lacks 2 of 2 log entries: let it vote when it has caught up");
 }
@@ -294,8 +295,8 @@ TEST_F(RaftMembers, AChangeThatNeedsANodeWhoseProcessHasEndedIsRefusedAtOnce) {
   EXPECT_EQ(members(3), Members(members_of({1, 3})));
 }
 
-// A leader that is removed from the group continues to lead until the change is committed (§4.2.2
-// of the Raft thesis). Then another node must take over at once.
+// A new leader does not know yet which nodes are running. So it must refuse a change of the members
+// if the new majority would depend on a voter that has not answered it yet.
 TEST_F(RaftMembers, ANewLeaderReliesOnlyOnVotersThatHaveAnsweredIt) {
   group.isolate(3);
   group.step(1, {Transfer{NodeId(2)}});
@@ -306,6 +307,20 @@ TEST_F(RaftMembers, ANewLeaderReliesOnlyOnVotersThatHaveAnsweredIt) {
   EXPECT_EQ(group.change_members(2, members_of({1, 2})), "");
 }
 
+TEST_F(RaftMembers, AChangeThatNeedsADamagedNodeIsRefused) {
+  AppendReply damaged;
+  damaged.term = Term(group.term(1));
+  damaged.sent_at = group.clock(1);
+  damaged.repair = 7;
+  group.inject({endpoint_of(NodeId(3)), endpoint_of(NodeId(1)), damaged});
+  EXPECT_EQ(group.change_members(1, members_of({3})),
+            "the group could not go on after this change, because it would have 1 voters, and 1 of "
+            "them do not answer or are damaged: node 3");
+  EXPECT_EQ(group.change_members(1, members_of({1, 2})), "");
+}
+
+// A leader that is removed from the group continues to lead until the change is committed (§4.2.2
+// of the Raft thesis). Then another node must take over at once.
 TEST_F(RaftMembers, ARemovedLeaderHandsOverAtOnce) {
   ASSERT_EQ(group.change_members(1, members_of({2, 3})), "");
   group.deliver_all();
@@ -340,8 +355,9 @@ TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   const auto index_for = [&](NodeNumber from, uint64_t its_term) {
     return group.raft(1).read_index_for(NodeId(from), Term(its_term)).value();
   };
-  // A follower confirms the leader only if it asks with the leader's term. The result 0 means "no
-  // answer yet".
+  // A follower's request for a read index shows that it accepts the leader only if the request
+  // carries the leader's term. With any other term, the leader cannot reply yet, and index_for()
+  // returns 0.
   EXPECT_EQ(index_for(2, term), group.commit(1));
   EXPECT_EQ(index_for(2, term - 1), 0u);
   EXPECT_EQ(index_for(2, term + 1), 0u);
@@ -353,8 +369,8 @@ TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   EXPECT_EQ(index_for(2, term), 0u) << "from now on, three of four nodes are needed, too";
   group.run(500ms);
   EXPECT_EQ(index_for(2, term), 0u);
-  // The leader n1 begins to remove itself and n4, so it no longer counts towards the new quorum. n1
-  // and n2 together are still not a quorum, and index_for() must return 0 ("no answer yet").
+  // The voters change from n1..n4 to n2 and n3. When n2 asks the leader n1 for a read index, these
+  // two are not a majority of the new voters. So index_for() must return 0 ("no answer yet").
   ASSERT_EQ(group.change_members(1, members_of({2, 3})), "");
   EXPECT_EQ(index_for(2, term), 0u);
 }
@@ -371,8 +387,8 @@ TEST_F(RaftMembers, ARemovedVoterCanLeadUntilTheChangeIsCommitted) {
   // Node 1 restarts before node 2 has the second entry.
   group.drop(1, 2);
   group.restart(1);
-  // Node 2 cannot be elected, because its log is shorter. So node 1 must lead once more and finish
-  // the change.
+  // Node 2 cannot be elected yet, because its log is shorter than node 1's. So node 1 must lead
+  // once more, commit the change that takes away its own vote, and then let node 2 take over.
   group.run(10s);
   EXPECT_EQ(group.leader(), 2u);
   EXPECT_EQ(members(2), Members(members_of({-1, 2})));
@@ -451,13 +467,13 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   // would have refused them if they broke the rules for changing members.
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
-  // A node that was given up for lost must not disturb the new group, even after 100 more
-  // elections.
+  // Node 1 was thought to be lost for ever, but comes back after 100 more elections in the old
+  // group. Its messages must not disturb the group that node 3 has formed without it.
   AppendRequest late;
   late.term = Term(group.term(1) + 100);
   next.inject({endpoint_of(NodeId(1)), endpoint_of(NodeId(3)), late});
-  // Node 1's term is still the lower one, because form_new_group() has raised node 3's term by far
-  // more than 100.
+  // Node 3 must refuse node 1's message as outdated. Node 1's term has risen by 100, but node 3
+  // skipped 1000 terms when it formed the new group.
   EXPECT_EQ(next.noted(3, NoteKind::append_refused_stale_term), 1u);
   EXPECT_EQ(next.leader(), 3u);
   EXPECT_EQ(next.violation(), "");

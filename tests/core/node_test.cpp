@@ -515,8 +515,8 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   request(4, ExecuteOnceRequest{
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
   expect_answer(4, Outcome::kNotApplied, Reason::kKeysFull);
-  // A follower cannot add the log entry that would make old keys expire. So it sends a dummy
-  // CloseSessionRequest, which makes the leader add one.
+  // Idempotency keys expire only when a log entry is applied, and a follower cannot append entries.
+  // So it makes the leader append a harmless one, by asking to close a session that does not exist.
   const auto* forwarded = last_to<ClientRequest>(2);
   ASSERT_NE(forwarded, nullptr);
   EXPECT_TRUE(std::holds_alternative<CloseSessionRequest>(forwarded->operation));
@@ -652,8 +652,9 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
     pass(config_.raft.heartbeat_interval);
     keep_leading();
     if (storage_.in_flight_) sync();
-    // Without the second write, damage to the first would look harmless: an unreadable write at the
-    // very end of the log may just have been interrupted by a crash.
+    // After ten idle heartbeats, the node must add one empty write to its log. Otherwise, a restart
+    // would mistake damage to the last real write for a write that a crash interrupted, and
+    // silently drop it.
     EXPECT_EQ(count(), i < 9 ? 1u : 2u) << i;
   }
   EXPECT_TRUE(storage_.writes_.back().entries.empty());
@@ -686,8 +687,8 @@ TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   // The node gives each repair an id, and sends it with its acknowledgements.
   EXPECT_NE(stored.repair, 0u);
 
-  // The leader repeats this id when it tells the node which log index to reach. The node must
-  // ignore an index that comes with the wrong id.
+  // Build a heartbeat that tells the damaged node up to which index it must refill its log. The
+  // node must ignore this index unless the heartbeat carries the id of the node's current repair.
   append.entries.clear();
   append.prev_log_index = LogIndex(1);
   append.prev_log_term = Term(4);
@@ -827,8 +828,8 @@ TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 5u);
   EXPECT_EQ(last_to<ClientResponse>(2)->index, LogIndex(2));
   EXPECT_EQ(last_to<ClientResponse>(2)->term, Term(1));
-  // A follower sends term 0 if it may have voted in a later term. Such a request does not confirm
-  // the leader.
+  // A follower with a damaged log may have forgotten a vote for a newer leader, so it asks for the
+  // read index with term 0. The leader must not count such a request as proof that it still leads.
   network_.sent_.clear();
   receive(2, ClientRequest{6, true, /*forwarded=*/true, ReadIndexRequest{Term(0)}});
   EXPECT_EQ(last_to<ClientResponse>(2), nullptr);
@@ -1035,7 +1036,8 @@ TEST_F(NodeTest, AFollowerAnswersReadsWithoutWaitingForAHeartbeat) {
   ASSERT_TRUE(std::holds_alternative<ReadIndexRequest>(asked->operation));
   EXPECT_EQ(std::get<ReadIndexRequest>(asked->operation).term, Term(1));
   EXPECT_EQ(answer(7), nullptr);
-  // The follower already has entry 1, so it must answer as soon as the leader replies.
+  // The leader replies that the log is committed up to entry 1. The follower already has this
+  // entry, so it must answer the client's read at once.
   receive(2, read_index(asked->request_id, 1));
   expect_answer(7, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(7)->index, LogIndex(1));
@@ -1107,8 +1109,9 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   expect_answer(1, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(1)->age, kAgeUnknown);
   EXPECT_EQ(last_to<ClientRequest>(2), nullptr);
-  // The token of this read names entry 2 of term 1, which this node does not have yet. So the node
-  // must ask the leader how far the log is committed.
+  // This read demands a state that includes entry 2 of term 1, which the node does not have yet. To
+  // find out whether such an entry exists, the node must ask the leader how far the log is
+  // committed.
   read(2, 1, 2);
   ASSERT_NE(last_to<ClientRequest>(2), nullptr);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 2));
@@ -1116,8 +1119,8 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   append_and_commit(2, 2);
   expect_answer(2, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(2)->age, Duration(0));
-  // A token from another group can name an entry that is not in this log. Here, entry 1 exists, but
-  // its term is not 9.
+  // Read 3 demands a state that includes entry 1 of term 9, but entry 1 has another term. This can
+  // happen if the client got the term and the index from a different group.
   read(3, 9, 1);
   // Entry 7 does not exist at all.
   read(4, 1, 7);
@@ -1195,8 +1198,9 @@ TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
     const uint64_t passed = last_to<ClientRequest>(3)->request_id;
     receive(3,
             ClientResponse{.request_id = passed, .outcome = Outcome::kRejected, .reason = reason});
-    // The exception is kRefused: the counter would go out of bounds. The session stores this
-    // answer, so every copy fails in the same way, and the follower can pass the rejection on.
+    // kRefused means that the counter would go out of bounds. The session stores this answer, so a
+    // duplicate of the request fails too. Only for this reason may the follower report "rejected"
+    // instead of "unknown".
     const bool of_request = reason == Reason::kRefused;
     expect_answer(id, of_request ? Outcome::kRejected : Outcome::kUnknown, reason);
   }

@@ -1004,7 +1004,8 @@ TEST_F(RaftPaper, ARestartedNodeLearnsOfTheLeaseAgain) {
   ASSERT_EQ(cluster.role(2), Role::kLeader);
   // The old leader still has its lease, so it answers reads without asking the followers.
   EXPECT_EQ(cluster.read_ready(cluster.read(1)), LogIndex(1));
-  // These reads would miss new writes, so the new leader must not commit anything yet.
+  // The new leader, node 2, must not commit anything until the old leader's lease has ended.
+  // Otherwise, the reads that the old leader still answers would miss the new writes.
   EXPECT_LT(cluster.commit(2), 2u);
   EXPECT_EQ(cluster.violation(), "");
 }
@@ -1026,8 +1027,9 @@ TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
   cluster.step(1, {Transfer{NodeId(2)}});
-  // The request to take over is lost, but the leader must assume that it is only delayed. Node 2
-  // could then take over at any moment, and would commit writes without waiting for the lease.
+  // Drop the message that asks node 2 to take over. The leader must stop using its lease anyway:
+  // the message might still arrive, and node 2 would then commit writes without waiting for this
+  // lease to end.
   cluster.drop(1, 2);
   cluster.run(1100ms);
   ASSERT_EQ(cluster.leader(), 1u);

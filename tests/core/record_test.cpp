@@ -129,7 +129,8 @@ TEST(Bytes, WhatPassesDoesNotLieBesideWhatStays) {
   const void* passing = nullptr;
   size_t apart = 0;
   for (int i = 0; i < 1000; ++i) {
-    // This stands for short-lived data, such as the name in a request.
+    // Allocate a short-lived value before each log entry, as a node does for the name in a request.
+    // These values must not end up between the entries in memory.
     passing = Bytes::passing(std::string(200, 'x')).view().data();
     log.emplace_back(Bytes("an entry"));
     ASSERT_NE(passing, log.back().view().data());

@@ -136,15 +136,15 @@ class Model {
   // Returns true if the table of idempotency keys has room for the key of `step`.
   bool has_room_for_key(const Step& step) const {
     if (keys_.size() >= step.count_max) return false;
-    // Count the keys that this address holds. Asking for a command's outcome also stores a key.
-    // Each address has one quota for such questions and another for commands, so count only the
-    // keys of the same kind as `step`.
+    // Count the idempotency keys that this client address has stored. An address has two separate
+    // quotas, one for commands and one for questions about a command's outcome. Count only the kind
+    // that `step` belongs to.
     const auto held = static_cast<uint64_t>(std::ranges::count_if(keys_, [&](const auto& each) {
       const bool was_question = each.second.done.result.reason == Reason::kNeverApplied;
       return each.second.origin == step.origin && was_question == step.request.asks;
     }));
-    // An address must stop when it holds as many keys as there are free places left. It thus takes
-    // only about half of the available space, and leaves the rest for other addresses.
+    // A client address may store another key only while it has fewer keys than the table has free
+    // places. In an empty table for 16 keys, it thus gets 8, and leaves the rest for others.
     return step.origin == 0 ||
            held < std::min<uint64_t>(step.count_max - keys_.size(), kOriginKeyCountMax);
   }

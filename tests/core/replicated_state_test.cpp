@@ -196,8 +196,8 @@ TEST_F(ReplicatedStateTest, AnAnswerBelongsToOneCommand) {
   const SessionId session = opened();
   // An attacker sends a command with the client's next sequence number.
   const Result first = add(session, 1, 0, 1, "junk");
-  // If the client's increment got the attacker's stored "OK", it would seem to succeed without
-  // being executed.
+  // An attacker has already used sequence number 1 for another command. The client's increment must
+  // not get that command's stored "OK", or it would seem to succeed without being executed.
   EXPECT_EQ(add(session, 1, 5), rejected(Reason::kOtherCommand)) << "another counter";
   EXPECT_EQ(add(session, 1, 5, 1, "junk"), rejected(Reason::kOtherCommand)) << "another delta";
   EXPECT_EQ(add_within(session, 1, 0, 0, 9), rejected(Reason::kOtherCommand)) << "other bounds";
@@ -295,7 +295,8 @@ TEST_F(ReplicatedStateTest, TheKeysOfOneAddressLeaveRoomForOthers) {
 // take only half of the free space.
 TEST_F(ReplicatedStateTest, AFewAddressesCannotFillTheTableOfKeys) {
   uint64_t last_key = 0;
-  // Adds keys from one address to a table for 16 keys. Returns how many were accepted.
+  // Sends increments with new idempotency keys from the client address `origin` until one is
+  // refused. Returns how many were accepted. The table has room for 16 keys.
   const auto fill = [&](uint64_t origin) {
     int count = 0;
     const auto add = [&] {
@@ -335,8 +336,9 @@ TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 2), ok(1));
   EXPECT_EQ(add_once({0, 2}, {.delta = 1}, 1000, 2), ok(2));
   now_ = 11;
-  // Guard against this bug: the node deletes the expired key, finds the table still full, and
-  // refuses the command. With the key gone, it would claim that the first increment never happened.
+  // Reuse the expired key while the table is over its limit. The node must not delete the key and
+  // then refuse the command for lack of room, because it would lose its only record that the first
+  // increment happened.
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 1), ok(3)) << "the limit is lower now";
 }
 

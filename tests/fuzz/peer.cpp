@@ -262,8 +262,9 @@ class PeerFuzz {
   // Checks that the group serves requests again once the forged messages have stopped.
   void expect_service() {
     served_ = false;
-    // The attack may have raised one node's term the whole time. Each node limits how fast its term
-    // can rise, so the others may need as long as the attack lasted to catch up.
+    // Forged messages may have kept raising the attacked node's term. The other nodes may raise
+    // their terms only at a limited rate, so catching up can take them as long as the attack
+    // lasted.
     const Time until = now_ + (now_ - kBegin) + std::chrono::seconds(60);
     while (!served_) {
       CHECK(now_ < until, "the group does not serve any more");

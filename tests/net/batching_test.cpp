@@ -54,7 +54,8 @@ TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
   // While the leader commits a batch, it pauses reading from its clients, so that their requests
   // pile up into a larger batch. deaf_until() is the end of this pause.
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
-  // Only new entries from clients extend the pause. These five entries are not from clients.
+  // The log grows from 110 to 115 entries, but not through client requests (`heard` is false). So
+  // the leader must not extend the time for which it stops reading from its clients.
   turn(microseconds(300), 115, 105, /*heard=*/false);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.keeps());
@@ -112,7 +113,8 @@ TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
                        .applied_count = applied_count});
   };
   turn_with(101, 100, 5000);
-  // This one log entry contains 40 commands, so the leader must wait for 40 requests.
+  // Committing one entry applies 40 commands (the total rises from 5000 to 5040). Their 40 clients
+  // will probably send again soon, so the leader must wait for 40 requests to batch them.
   turn_with(101, 101, 5040);
   ASSERT_TRUE(batching_.keeps());
   EXPECT_FALSE(batching_.is_over(kStart - microseconds(1), 39));
@@ -139,7 +141,8 @@ TEST_F(BatchingTest, WaitsForFewConnectionsOnly) {
 // answered. If it has answered nobody, it must not wait.
 TEST_F(BatchingTest, WaitsForNobodyWhenNobodyWasAnswered) {
   turn(microseconds(0), 200, 100);
-  // The commit answers no client, for example because the entries came from an earlier leader.
+  // The leader commits entries, but answers no client (the last argument is 0). This happens, for
+  // example, if the entries came from an earlier leader.
   turn(microseconds(300), 200, 200, true, true, 0);
   EXPECT_FALSE(batching_.keeps());
 }
@@ -173,7 +176,8 @@ TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // Now all ten clients are fast enough. The leader must notice this, and wait after every commit
+  // Now all ten clients send their next request soon after each commit, so waiting for them gives
+  // larger batches. Within 64 batches, the leader must notice this, and wait after every commit
   // again.
   for (int i = 0; i < 64; ++i) batch(10, 10);
   EXPECT_TRUE(waited_);

@@ -52,8 +52,8 @@ TEST_F(ClientSlotsTest, OthersGetAPlaceFromTheAddressWithTheMost) {
   EXPECT_EQ(displaced_, 2u) << "the client that has been silent for longest";
   EXPECT_TRUE(come(6, 9));
   EXPECT_EQ(displaced_, 3u);
-  // Client 7 tries to connect from address 8, which has one slot. Address 7 has two, so moving a
-  // slot would leave the shares just as uneven.
+  // Address 8 holds one connection slot, and address 7 holds two. A second client from address 8 is
+  // refused: giving it a slot of address 7 would only turn 1:2 into 2:1.
   EXPECT_FALSE(come(7, 8));
   // Address 7 already has the most slots.
   EXPECT_FALSE(come(7, 7));

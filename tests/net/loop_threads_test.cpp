@@ -66,8 +66,8 @@ TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
     } else {
       EXPECT_NE(std::this_thread::get_id(), stuck);
       if (others == 0) taken_over = monotonic_now();
-      // This thread has taken over from the `stuck` thread. While that one is blocked, this one
-      // must not block too, or no thread would be left to run the event loop.
+      // The first thread stays blocked until this second thread has run the event loop three times.
+      // Until then, the second thread must not block, or no thread would be left to run the loop.
       if (others < 3) {
         EXPECT_FALSE(threads.may_block());
       }

@@ -187,8 +187,8 @@ TEST_F(NodeFileTest, ANewNodeAcceptsEveryPeerUntilItIsAMember) {
   EXPECT_FALSE(file.accepts(NodeId(3), 0x44, /*peer_was_added=*/true));
 }
 
-// The NODE file must be rejected if somebody removes its "batch" line. Without this line, a node
-// that has lost its log would look like a new node that has written nothing yet.
+// The "batch" line of the NODE file records how far the node has written its log. A file without
+// this line must be rejected, or a node that has lost its log would look like a new node.
 TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
   std::string text = read();
   // This line says that the node has written at least 5 batches to its log.

@@ -204,7 +204,8 @@ TEST(Tls, OtherNodesDoNotWaitForTheHandshakesOfStrangers) {
   server.credentials.spend_handshake_time(kStranger, std::chrono::seconds(1));
   EXPECT_TRUE(server.receive());
   EXPECT_TRUE(server.stream.has_tls());
-  // When the nodes have used up their own budget, their handshakes must wait, too.
+  // The server also limits the time that it spends on TLS handshakes with other nodes. Once this
+  // time is used up, further handshakes with nodes must wait.
   server.credentials.spend_handshake_time(kOtherNode, std::chrono::seconds(1));
   EXPECT_FALSE(server.credentials.has_handshake_time(kOtherNode));
 }

@@ -296,8 +296,8 @@ TEST_F(TransportTest, NodesWithCertificatesReachEachOther) {
   const Origin stranger(1);
   one.credentials().spend_handshake_time(stranger, std::chrono::seconds(1));
   EXPECT_FALSE(one.credentials().has_handshake_time(stranger));
-  // Node 2's address, 127.0.0.1, must count towards a separate budget for peers. Otherwise, an
-  // attacker could keep node 2 from reconnecting.
+  // Strangers have used up their time for TLS handshakes. Node 2, at 127.0.0.1, must still get
+  // handshake time, or an attacker could keep it from reconnecting by starting many handshakes.
   EXPECT_TRUE(one.credentials().has_handshake_time(Origin(INADDR_LOOPBACK)));
 }
 
@@ -323,8 +323,8 @@ TEST_F(TransportTest, AFalseReportDoesNotSeparateHonestNodes) {
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
 }
 
-// Node 1's log does not name the new member, node 4, yet. Node 1 must let it connect anyway, even
-// if one peer lies about it.
+// Node 4 is a new member, but node 1 knows this only from its peers, and not yet from its own log.
+// Node 1 must let node 4 connect, even if one peer reports a false identity for node 4.
 TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
   // Node 1 recognises a member by the id of the member's data directory, and must learn this id
   // from its peers. The honest peer reports the right id.
@@ -346,8 +346,8 @@ TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
     Visitor newcomer(loop_, "", 4);
     run({&one}, [&] { return !newcomer.answers.empty(); });
     EXPECT_EQ(newcomer.answers[0].hello_reply().refusal(), net::REFUSAL_NONE);
-    // The peers' reports are enough to let node 4 connect. But node 4 is not in node 1's log yet,
-    // so it must not appear in node 1's status.
+    // Node 1's status must list only the two peers that it had before. Other nodes have told it
+    // that node 4 is a member, but its own log does not say so yet.
     net::Status status;
     one.transport().add_status(status);
     EXPECT_EQ(status.peers_size(), 2);
@@ -363,8 +363,8 @@ TEST_F(TransportTest, ANodeThatHasMovedIsFoundAtItsNewAddress) {
                                    {.id = NodeId(3), .address = address_of(3)}};
   one.transport().set_members({.index = LogIndex(5), .members = old});
   Visitor honest(loop_, "good/node3", 3);
-  // Such a report cannot redirect node 1 to an impostor, because whoever answers at the address
-  // must show node 2's certificate.
+  // Node 3 tells node 1 the new address of node 2. Node 1 can safely try this address, because
+  // whoever answers there must show node 2's certificate.
   honest.report(7, {{.id = NodeId(2), .directory_id = 2, .address = address_of(2)}});
   hear(one, honest);
   TestNode two(loop_, 2, {"good/node2"}, kWireVersion, 3);
@@ -409,7 +409,8 @@ TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   one.restart();
   EXPECT_EQ(one.file().batch(), 0u);
   run({&one, &two}, [&] { return one.peer().connected(); });
-  // Node 2 must have sent the 70 back, so that node 1 notices the loss.
+  // Node 2 remembers that node 1 had written 70 batches to its log. It must tell the restarted node
+  // 1 this number, so that node 1 notices that it has lost data.
   EXPECT_EQ(one.transport().known_batch(), 70u);
 }
 

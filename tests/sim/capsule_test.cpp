@@ -165,7 +165,8 @@ TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
   Capsule old = parted_at(whole, first_fault + 1);
   old.clear_marks();
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);
-  // Here, a hash after the first fault still matches, so there is no doubt.
+  // Let the replay differ from the saved run only after the next stored hash (one per 64 events).
+  // That hash proves that the runs were equal up to the first fault, so the bug counts as gone.
   old = parted_at(whole, (first_fault / 64 + 1) * 64 + 1);
   old.clear_marks();
   EXPECT_EQ(replay(old, result), ReplayOutcome::kGone);

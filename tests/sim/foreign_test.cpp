@@ -203,8 +203,8 @@ TEST_F(ForeignSystem, NodesMustServeWhenTheFaultsAreOver) {
 // After the faults, the nodes must serve clients again within a deadline. If the leader still has a
 // backlog of requests, the simulator must extend the deadline, but only once.
 TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
-  // Returns the behaviour of a node that works through a backlog until step `end`. (The seed
-  // 273007720 showed the need for this case.)
+  // Returns a script for a fake node that is too busy with old requests to answer clients until
+  // step `end`. (A backlog like this occurred in the run with the seed 273007720.)
   const auto is_busy_until = [](int end) {
     return [end](Puppet& node) {
       const bool is_busy = node.act_count > 10 && node.act_count < end;
@@ -216,15 +216,16 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
       status.last_index = status.durable_index = status.commit_index + (is_busy ? 1 : 0);
     };
   };
-  // The nodes must serve clients 10 s after the start of the run. The simulator extends this
-  // deadline once, to about 18 s. So nodes that are busy for 13 s (130 steps of 100 ms) pass.
+  // Nodes must answer clients within 10 s of the run's start, but a backlog of requests earns them
+  // about 8 s more. So nodes whose backlog lasts 13 s (130 steps of 100 ms) pass.
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
-  // Nodes that are busy for 25 s use up the extra time too, so they fail.
+  // A backlog that lasts 25 s (250 steps of 100 ms) is a failure, because the simulator extends its
+  // deadline only once, to about 18 s.
   EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
 }
 
-// When nothing is committed for a long time, the simulator keeps waiting only if the nodes make
-// progress.
+// After the faults, the nodes must serve clients within a deadline. Even if they commit nothing,
+// the simulator extends this deadline while followers are still copying the leader's old entries.
 TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   const auto leader_begins_with = [](uint64_t old_count) {
     return [old_count](Puppet& node) {
@@ -240,7 +241,8 @@ TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   };
   // Copying the leader's existing entries to followers counts as progress.
   EXPECT_EQ(verdict(leader_begins_with(250)), "ok");
-  // Storing new entries does not count, because a client's retries could add entries for ever.
+  // Here the leader begins with no old entries, and the nodes only store new ones. This must not
+  // extend the deadline for serving clients, because a client's retries could add entries for ever.
   EXPECT_EQ(verdict(leader_begins_with(0)), "the healed nodes do not serve");
 }
 

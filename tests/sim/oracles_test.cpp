@@ -412,8 +412,8 @@ TEST_F(OraclesTest, ANodeWithoutAVoteBeginsAnElection) {
   expect_fires("members", "a node without a vote begins an election");
 }
 
-// Only a voter may begin an election. Here, node 3 loses its disk and is replaced by a new node
-// with the same id. The group makes the new node a voter, so its election is not a violation.
+// Node 3 loses its disk, and a new node with the same id takes its place. The new node then
+// receives a log entry that makes it a voter, so it may begin an election.
 TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   Actor replaced(3);
   step(replaced.is_replaced());
@@ -421,11 +421,11 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   expect_silent();
 }
 
-// A node that replaces a failed voter does not inherit the right to begin elections. This test
-// fakes a replacement node that begins an election too early, which is a violation.
+// A new node that reuses a lost voter's id must not begin an election until a log entry makes it a
+// voter too. This test fakes a node that breaks this rule.
 TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
-  // Unlike the previous test, this one calls step() only once. So the simulator sees the election
-  // without having seen the node become a voter.
+  // step() shows the simulator's checks only the node's latest event, here the election timeout. So
+  // they miss the earlier log entry that made the new node a voter.
   step(Actor(3).is_replaced().times_out());
   expect_fires("members", "a node without a vote begins an election");
 }
@@ -699,7 +699,8 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
   expect_silent();
 }
 
-// A repaired node may restart without its vote, provided that it does not vote again in that term.
+// A node that has lost its disk no longer knows whom it voted for, even after it gets its log back
+// and restarts. This is safe if it does not vote again in that term.
 TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);
@@ -807,8 +808,8 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   VoteRequest request;
   request.term = Term(2);
   request.pre_vote = true;
-  // The second object last heard from the leader at 0 ms, so it grants the pre-vote at 201 ms. But
-  // the simulator has seen node 1 get a heartbeat at 150 ms, only 51 ms earlier.
+  // This new Actor also plays node 1, but got its heartbeat at 0 ms, so it grants the pre-vote at
+  // 201 ms. The simulator still remembers the heartbeat that `follower` got just 51 ms earlier.
   step(Actor(1).hears(2, 1, 0, 0, 0).waits(201).receive(3, request));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -935,8 +936,9 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
   step(Actor(1).leads(3));
   expect_silent();
-  // Fake a leader that stays on: a second object for node 1 becomes the leader one second later. To
-  // the simulator, node 1 has led all along without getting an answer.
+  // A real leader would step down. So fake the bug with a new Actor that also plays node 1, and is
+  // leader one second later. The simulator takes both Actors for one leader that never stepped
+  // down.
   step(Actor(1).waits(1000).leads(3).idles());
   expect_fires("leadership", "a leader leads on although no quorum answers it");
 }

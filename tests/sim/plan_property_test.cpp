@@ -169,8 +169,9 @@ Params any_params() {
   const auto takes = [] { return *rc::gen::arbitrary<bool>(); };
   if (takes()) {
     *params.mutable_raft() = drawn.raft();
-    // The delays in these three sections suit the random election timeout in `raft`, but may not
-    // suit the default one. So they are random only if `raft` is.
+    // The random network, disk and workload settings were chosen to suit the random election
+    // timeout, and may not suit the default one. So use them only together with the random Raft
+    // settings.
     if (takes()) *params.mutable_network() = drawn.network();
     if (takes()) *params.mutable_disk() = drawn.disk();
     if (takes()) *params.mutable_workload() = drawn.workload();

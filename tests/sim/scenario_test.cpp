@@ -527,12 +527,13 @@ TEST(ScenarioText, KnowsEveryClauseOfEveryOracle) {
     // Find the names by searching the source code for calls of violate(check, rule, message).
     const std::regex call("violate\\(\\s*\"([^\"]*)\",");
     for (std::sregex_iterator one(source.begin(), source.end(), call), end; one != end; ++one) {
-      // The `rule` argument begins after the match. It ends at the message's fmt::format() or at
-      // the semicolon.
+      // The regex has matched `violate(check,` in the source text, so the rule comes next. It ends
+      // at the fmt::format() that builds the violation's message, or at the semicolon.
       const auto rest = one->suffix().first;
       std::string arguments(rest, std::min(source.end(), rest + 300));
       arguments = arguments.substr(0, std::min(arguments.find("fmt::"), arguments.find(';')));
-      // `rule` may contain several string literals, as in `x ? "a" : "b"`.
+      // One call of violate() may name several rules, as in `x ? "rule a" : "rule b"`. So check
+      // every string literal in `arguments`.
       for (std::sregex_iterator word(arguments.begin(), arguments.end(), literal); word != end;
            ++word) {
         ++clauses;

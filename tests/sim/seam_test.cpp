@@ -104,7 +104,8 @@ class PosixWorld final : public World {
   std::unique_ptr<PosixDisk> disk_;
 };
 
-// Runs the tests on the real disk, configured as in the server.
+// Gives the tests a real disk that, as in the server, holds back short syncs so that the event
+// loop's thread can execute them itself.
 class HeldWorld final : public World {
  public:
   HeldWorld() {
@@ -116,7 +117,8 @@ class HeldWorld final : public World {
   }
   Disk& disk() override { return *disk_; }
   void run() override {
-    // If a sync blocks the event loop for too long, a second thread takes over the loop.
+    // A second thread takes over the event loop if a sync blocks it for longer than this time.
+    // These tests do not want a takeover, so the time is generous.
     LoopThreads threads(std::chrono::seconds(10));
     threads.run([&] {
       if (disk_->has_held_sync()) {
@@ -371,7 +373,9 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   ASSERT_EQ(finish(), DiskStatus::kOk);
   EXPECT_EQ(write(200'000), DiskStatus::kOk);
   writeback_error = EIO;
-  // The error cannot be left to the next sync, which may succeed even though the data is lost.
+  // The kernel reports EIO only once, so a later sync could succeed although the data is lost. The
+  // large write itself must therefore fail. A small write does not contact the device yet, and
+  // succeeds.
   EXPECT_EQ(write(200'000), DiskStatus::kIoError);
   EXPECT_EQ(write(100), DiskStatus::kOk) << "is left to the sync";
   writeback_error = ENOSPC;
@@ -383,8 +387,8 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   writeback_error = 0;
 }
 
-// PosixDisk may hold a sync back for the event loop's thread only if there is little data to sync
-// and no other disk call is in progress.
+// A sync that runs on the event loop's thread blocks the loop. So PosixDisk offers this thread only
+// syncs that should be short: little data was written, and no other disk call is in progress.
 TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
   const TemporaryDirectory directory;
   Loop loop;

@@ -66,12 +66,13 @@ TEST(ReduceList, OfNothingTriesNothing) {
 }
 
 RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
-  // reduce_list() removes items as long as this function returns true.
+  // Returns true if the list `items` is still good enough. reduce_list() calls this after each
+  // trial removal, and undoes the removal if the result is false.
   const auto serves = [&](const std::vector<int>& items) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
-    // A list must contain all of `wanted`, but half is enough if its length is even. This is
-    // irregular on purpose: an item that is needed now may become removable later.
+    // Accept `items` if it contains all wanted numbers, or if it has an even length and contains at
+    // least half of them. This odd rule lets an item that is needed now become removable later.
     return found == wanted.size() || (found * 2 >= wanted.size() && items.size() % 2 == 0);
   };
   std::vector<int> items = numbers(256);
@@ -230,8 +231,8 @@ TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
   const std::string text = shrunken_scenario_text(result, "things-fall-up", "seed 9");
   Scenario scenario;
   ASSERT_EQ(parse_scenario(text, "scenario", scenario), "") << text;
-  // The scenario expects the violation that the fake simulator has reported, named `gravity`.
-  // make_run_spec() accepts only the names of real violations, so remove the expectation.
+  // The fake simulator has reported a made-up violation, "gravity", which the scenario now lists as
+  // its expected result. make_run_spec() would reject this unknown name, so remove the expectation.
   scenario.clear_expect();
   RunSpec read;
   ASSERT_EQ(make_run_spec(scenario, static_cast<uint64_t>(scenario.seed()), {}, read), "");
@@ -348,7 +349,8 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_FALSE(durations_ms.empty());
   EXPECT_EQ(durations_ms.front(), spec.params.duration_ms());
   durations_ms.erase(durations_ms.begin());
-  // shrink() may reset the election timeout to its default, which changes a run's length.
+  // shrink() may reset the election timeout to its default. A run of 15 election timeouts then
+  // lasts `calm_ms` instead of `short_ms`, so the test must allow both lengths.
   const int64_t calm_ms = 15 * calm_params().raft().election_timeout_ms();
   // shrink() first tries runs of 15 election timeouts. One of these already fails, so shrink() must
   // not waste time on longer runs.
@@ -366,8 +368,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   add("put hosts h2 size=7");
   // The 21st request wrote the record h2, so its version is 21.
   add("delete hosts h2@21");
-  // This fake simulator reports a failure only if the version in the delete request is at most the
-  // position of the request that writes h2.
+  // In this fake simulator, the Nth request writes version N of a record. A run fails only if it
+  // ends with "delete hosts h2@V", where V is at most the version of the record h2.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;
@@ -380,7 +382,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   };
   const ShrinkResult result = shrink(spec_of(text), "", hooks);
   ASSERT_EQ(result.spec.operations.size(), 2u);
-  // shrink() has removed the first 20 requests, so it must also have changed "@21" to "@1".
+  // In "h2@21", the 21 was the position of the request that wrote the record h2. shrink() has
+  // removed the 20 requests before that one, so it must also have lowered the number to 1.
   EXPECT_EQ(result.spec.operations[1].request(), "delete hosts h2@1");
 }
 
@@ -429,7 +432,8 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
 // shrink() replaces a run's random operations with a fixed list. This can hide the bug by chance,
 // so shrink() must then try other seeds.
 TEST(Shrink, TriesAgainToListRandomOperations) {
-  // A run with a fixed list shows the bug only if its seed is 3.
+  // Once shrink() has listed the operations explicitly in `spec.operations`, this fake simulator
+  // reports the bug only for seed 3.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     return spec.operations.empty() || spec.seed == 3 ? pretend(spec) : report("ok", "");
@@ -442,7 +446,8 @@ TEST(Shrink, TriesAgainToListRandomOperations) {
 // When shrink() removes earlier increments, it must also lower the log index that a crash waits
 // for.
 TEST(Shrink, LowersTheEntryThatAFaultWaitsFor) {
-  // This fake simulator reports a failure only if the crash waits for the last increment.
+  // This fake simulator reports a failure only if the run's crash is triggered by the commit of the
+  // last increment, the one that adds 40.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const bool fails = spec.plan.size() == 1 && !spec.operations.empty() &&

@@ -279,8 +279,8 @@ TEST_F(SimDiskTest, FreezesExactlyAtThePoint) {
     const bool durable = each.disk.media("a") == data;
     return std::pair(each_heard.done.size(), durable);
   };
-  // A freeze before a call prevents the call. With a freeze after it, the call takes effect, but
-  // the caller is never told.
+  // The disk stops working at the given point, as in a crash. Each pair says how many completions
+  // the caller was told about, and whether the data is durable.
   EXPECT_EQ(freeze_at(1), std::pair(size_t{0}, false));  // before the write
   EXPECT_EQ(freeze_at(2), std::pair(size_t{0}, false));  // written, but not reported
   EXPECT_EQ(freeze_at(3), std::pair(size_t{1}, false));  // before the sync

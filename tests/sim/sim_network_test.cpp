@@ -425,7 +425,8 @@ TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
   cut.network.cut(0, 1, +1);
   cut.send_many(1, 2, 10);
   cut.network.cut(0, 1, -1);
-  // The other network loses ten because a connection is reset.
+  // The network `whole` loses ten messages because the connection is reset while they are in
+  // flight.
   whole.send_many(1, 2, 10);
   whole.network.reset(0, 1);
   // All later messages must arrive at the same times in both networks.

@@ -100,8 +100,8 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   World world(spec);
   RunResult result = world.run();
   ASSERT_TRUE(result.violation.has_value());
-  // This test needs explain_text() to list the events that led to one particular event. It does so
-  // only for some kinds of violation, so pretend that the kind is `durability`.
+  // For a hang, explain_text() explains how the whole run ended. This test needs the events that
+  // led to the violation's own event instead, so relabel the hang as a "durability" violation.
   result.violation->oracle = "durability";
   const std::string text = explain_text(spec, result, world.story(), 10);
   EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 40) << text;

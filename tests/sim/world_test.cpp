@@ -167,8 +167,8 @@ TEST(Determinism, OtherLuckChangesElectionTimeouts) {
   for (uint64_t seed = 1; seed <= 10; ++seed) {
     spec.redraw = {VirtualTime(ms(500)), spec.seed + seed};
     const std::string trace = traced(spec);
-    // The leader crashes after the switch, so the time of the next election must vary with the
-    // seed.
+    // The seed changes at 500 ms, and the leader crashes at 610 ms. The followers' election
+    // timeouts then come from the new seed, so the time of the next election must vary with it.
     const size_t elected = trace.find("elected leader", trace.find("fault 1: crash"));
     ASSERT_NE(elected, std::string::npos);
     const double at_ms = std::stod(trace.substr(trace.rfind('\n', elected) + 1));
@@ -252,8 +252,8 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
 
 // Making a run longer must add faults at its end, without changing the earlier ones.
 TEST(Plan, AFaultIsDrawnByItsOwnNumber) {
-  // Some faults wait for an event, and give up at a time that depends on the run's length. They
-  // would differ between the two runs, so aimed_percent=0 switches them off.
+  // The test compares the faults of a short and a long run. aimed_percent=0 excludes faults that
+  // are triggered by an event in a node, because their deadlines depend on the run's length.
   const std::vector<std::string> open_end = {"faults.interval_ms=300", "faults.calm_end_ms=0",
                                              "faults.length_ms_max=10", "faults.aimed_percent=0"};
   std::vector<std::string> longer = open_end;
@@ -312,8 +312,8 @@ TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
   EXPECT_EQ(spec.plan[0].kind(), TRANSFER);
   EXPECT_EQ(spec.plan[1].kind(), CRASH);
   expect_ok(run(spec));
-  // Without the crash, the run might test nothing, because transferring leadership to the current
-  // leader has no effect. To show this, remove the crash and try each node as the new leader.
+  // Show why the simulator has put a crash into the plan: remove the crash, and aim the remaining
+  // leadership transfer at each node in turn. If the target already leads, the run tests nothing.
   spec.plan.pop_back();
   int vacuous_count = 0;
   for (int64_t node = 1; node <= spec.params.nodes(); ++node) {
@@ -389,9 +389,9 @@ TEST(Hang, IsAViolation) {
   EXPECT_EQ(result.event_count, 1000u);
 }
 
-// After all faults have ended, a needless change of leader is a violation, unless it completes an
-// earlier leadership transfer. With this seed, such a transfer looks needless, because its target
-// has just lost its higher priority.
+// The simulator reports a violation if the leader changes needlessly after all faults have ended.
+// With this seed, the leader has decided to hand over just before they end, so the change must be
+// allowed.
 TEST(Liveness, ATransferThatIsUnderWayMayFinish) { expect_ok(run(swarm(273041529))); }
 
 // After disk damage, n3 has forgotten its vote, and needs an answer from every other voter to
@@ -407,7 +407,8 @@ TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
               period_ms: 1000 }
       fault { trigger { at_ms: 1000 } duration_ms: 10 kind: OLD_COPY target { role: LEADER } })",
                                      /*seed=*/4));
-  // The wait is not a bug in Tally. The simulator once reported it as one, with the seed 273075427.
+  // A node may wait forever for a voter that is gone for good. The simulator once wrongly reported
+  // this as a violation (seed 273075427).
   EXPECT_FALSE(result.violation) << why(result);
   EXPECT_FALSE(result.liveness_excused);
 }
@@ -417,8 +418,8 @@ TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
   const RunResult result =
       run(small("params { network { latency_us_min: 900000 "
                 "latency_us_max: 1000000 } }"));
-  // At the end of a run, the simulator removes all faults and waits for a leader. The slow network
-  // is a setting and not a fault, so no leader is elected.
+  // At the end of a run, the simulator ends all faults and expects a leader. But the network's
+  // latency is a setting, not a fault, so the network stays too slow for any election to succeed.
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
   EXPECT_EQ(result.violation->oracle, "liveness");
   EXPECT_EQ(result.violation->clause, "the healed nodes elect nobody");
@@ -679,7 +680,7 @@ TEST(Damage, ACandidateThatLosesItsDiskBeforeAnybodyHearsOfItMayVoteAgain) {
   const std::string trace =
       // n3 becomes a candidate and votes for itself.
       traced(small("params { duration_ms: 3000 } " + fault("kind: TRANSFER target { node: 3 }") +
-                   // Its messages are lost, so the others stay in term 1.
+                   // n3's vote requests are lost, so no other node learns of term 2.
                    fault("kind: ONE_WAY target { node: 3 } duration_ms: 60", sent) +
                    // n3 loses its disk and forgets its vote. The leader of term 1 restores its log.
                    fault("kind: WIPE target { node: 3 } duration_ms: 100", sent + " after_ms: 20") +
@@ -884,8 +885,8 @@ TEST(Cuts, AFlappingLinkComesAndGoes) {
   expect_ok(run(spec));
   const RunResult steady =
       run(small(fault("kind: PARTITION target { node: 3 } duration_ms: 950", "at_ms: 500")));
-  // Each run needs one election timeout to elect its first leader. A node that is cut off without a
-  // break causes more.
+  // Even without faults, one node times out, to begin the first election. In the run `steady`, n3
+  // is cut off for 950 ms, so it must time out as well.
   EXPECT_GT(seen(steady, NoteKind::election_timeout), 1u);
   // The flapping links are down for only 100 ms at a time, so n3 never times out.
   EXPECT_EQ(seen(run(spec), NoteKind::election_timeout), 1u);

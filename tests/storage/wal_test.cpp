@@ -461,12 +461,13 @@ TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   ASSERT_TRUE(write());
   EXPECT_EQ(prepared(), kChunkBytes);
   while (node.wal->end().offset < kSegmentBytes / 4) ASSERT_TRUE(write());
-  // The log writes about two zero bytes for each byte of data. So the next file is ready in time,
-  // when the current one is half full.
+  // For each byte appended to the current segment file, the log fills about two bytes of the next
+  // file with zeros. So the next file is ready when the current one is half full.
   EXPECT_GE(*prepared(), 2 * node.wal->end().offset);
   EXPECT_LT(*prepared(), 2 * node.wal->end().offset + kChunkBytes);
 
-  // After a power loss, the log must again prepare the file gradually and in time.
+  // After a power loss, the log starts over with filling the next segment file with zeros. It must
+  // still do so gradually, and finish before the current file is full.
   ASSERT_EQ(node.restart().entries.size(), index);
   ASSERT_TRUE(write());
   EXPECT_EQ(prepared(), kChunkBytes) << "not at once, either, when it begins anew";
@@ -577,8 +578,8 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
   EXPECT_TRUE(message_with(2, 0).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at index {}: ", in_first + 1)))
       << message_with(2, 0);
-  // If segment 1 is gone and the header of segment 2 is damaged, nothing says where segment 2
-  // begins. But the start of segment 3 still gives an upper bound.
+  // With segment 1 gone and the header of segment 2 damaged, the log index at which the damage
+  // begins is unknown. The message can only say that it lies before the first index of segment 3.
   EXPECT_TRUE(message_with(2, 1).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", in_two)))
       << message_with(2, 1);
@@ -695,8 +696,8 @@ TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
   for (uint64_t i = 1; i <= 20; ++i) ASSERT_TRUE(node.write({entry(i, 20, "fetched")}));
   Recovered recovered = node.restart();
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
-  // The damage has not cost the node its term and vote. Every write repeats them, so the node found
-  // them at the end of the old log.
+  // The node still knows its term and vote. Every write to the log repeats them, so recovery found
+  // them in the last write, which was not damaged.
   EXPECT_FALSE(has_lost_votes(recovered));
   EXPECT_EQ(recovered.hard_state, last);
   EXPECT_EQ(recovered.entries.size(), 20u);
@@ -722,8 +723,8 @@ TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
 // The files of a damaged log may still exist after a new log has replaced it. Recovery must ignore
 // them.
 TEST_F(WalDamage, WhatIsLeftOfALogThatWasReplacedSaysNothing) {
-  // Give one file a wrong header and another a wrong size. Recovery reports an error if it checks
-  // either file.
+  // Damage two log files: one gets a wrong header, the other a wrong size. The first start must
+  // report the damage. Once a new log has replaced these files, recovery must no longer check them.
   const std::string other = node.media(2).substr(0, kSegmentRecordBytes);
   node.world.poke(segment_name(1), 0, other);
   node.world.disk.truncate(segment_name(2), 0, 0);
@@ -1010,8 +1011,9 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
     BatchHeader header;
     header.own = {1, batch + kBatchRecordBytes + kRecordHeaderBytes + forged.size()};
     header.proven = header.own;
-    // A malicious client puts this fake header into its command, so that recovery sees a later
-    // write. The client can guess every field except the id of the data directory.
+    // A malicious client hides this fake header in a command, hoping that recovery takes it for a
+    // real write when it scans the log. The client can guess every field except the data
+    // directory's id.
     header.directory_id = 0;
     append_batch_record(header, forged);
   }
@@ -1156,8 +1158,9 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
-  // Secretly overwrite the new snapshot file with the old one. The last argument says that the
-  // write belongs to no current snapshot, so the snapshot store ignores its completion.
+  // Secretly overwrite the new snapshot file with the old one. The disk tells the snapshot store
+  // when this write is done, but the store ignores that, because no snapshot uses the token
+  // kFirstToken.
   node.world.disk.write(snapshot_name(LogIndex(4)), 0, std::as_bytes(std::span(old_file)),
                         SnapshotStore::kFirstToken);
   node.world.run();
@@ -1275,7 +1278,8 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                 old);
   // Secretly overwrite a piece of the snapshot with old data.
   node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)),
-                        // There is no snapshot 99, so the store ignores this write's completion.
+                        // This token marks the write as part of the store's 99th snapshot. There is
+                        // none, so the store ignores the disk's report that the write is done.
                         SnapshotStore::kFirstToken + (99 << 8));
   node.world.run();
   EXPECT_FALSE(node.snapshot_ok);

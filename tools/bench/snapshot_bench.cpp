@@ -227,8 +227,8 @@ class Snapshots {
   Snapshots(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
       : state_(state), file_(file), piece_bytes_(piece_bytes) {}
 
-  // Does a small part of the work on the current snapshot, or begins the next one. Returns true
-  // once the benchmark has no `time` left and the last snapshot is written.
+  // Does a small part of the work on a snapshot. `time` is true while the benchmark may still begin
+  // new snapshots. Returns true once `time` is false and the last snapshot is written.
   bool step(bool time) {
     if (!file_.idle()) return false;
     if (!reader_) {

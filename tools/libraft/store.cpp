@@ -16,8 +16,8 @@ Store::Store(sim::NodeEnv& env)
       vote_file_(env.node_disk(), "vote", kVoteFile),
       log_file_(env.node_disk(), "log", kLogFile) {
   env.node_disk().set_client(this);
-  // A real cluster stores its initial state safely before its nodes start, so no crash may damage
-  // that state. Simulated crashes can damage the disk, so create the state in memory at every
+  // The group's first voters need an initial state. A real cluster saves it before any node starts,
+  // but here a simulated crash could interrupt that write. So recreate the state in memory at every
   // start.
   if (env.node_id() <= env.first_voters().back()) bootstrap();
   for (const std::string& record : vote_file_.recover()) {

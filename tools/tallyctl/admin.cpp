@@ -358,8 +358,8 @@ std::string refused_nodes(const std::vector<NodeAnswer>& answers) {
     const uint64_t id = answer.id.value();
     for (const net::Status::Peer& peer : answer.message.status().peers()) {
       if (peer.refused_because().empty()) continue;
-      // If the refused node works with the leader and the refusing node does not, blame the
-      // refusing node.
+      // Node `id` refuses connections from `peer`. If `peer` leads or follows the leader, and node
+      // `id` does neither, then node `id` is probably the misconfigured one.
       if (takes_part(peer.id()) && !takes_part(id)) {
         refused_by_outsider[id].push_back(peer.id());
       } else {

@@ -106,8 +106,8 @@ class Bench {
   struct Load {
     std::unique_ptr<CtlClient> client;
     std::vector<Slot> slots;
-    // The indexes of the elements of `slots` that are free for a new operation. They are reused as
-    // soon as the client may send another request (see begin_held()). Not used with --rate.
+    // The indexes of the idle elements of `slots`. An idle slot is held here while one very late
+    // answer keeps the client from sending more requests (see begin_held()). Not used with --rate.
     std::vector<size_t> held;
   };
 
@@ -264,8 +264,9 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
     since_sent_.add(now - done.first_sent_at.value_or(slot.due));
   }
   if (history_ != nullptr) record(slot, done, now);
-  // `tallysim check` allows no further operations from a client after an unknown outcome. So the
-  // slot continues under a new client number.
+  // `tallysim check` rejects a history in which a client continues after an operation with an
+  // unknown outcome. So record later operations under a new `lane`, which the history shows as a
+  // new client.
   if (done.outcome == Outcome::kUnknown) {
     slot.lane = next_lane_++;
     slot.sequence = 0;

@@ -214,7 +214,8 @@ std::string CtlClient::peers_error(bool has_peers) const {
 }
 
 bool CtlClient::finds_no_majority() const {
-  // The first condition makes the result false if no node has answered.
+  // all_of() alone would also be true if no node could be reached at all. So also require that a
+  // node has really answered "no majority".
   return last_reason_ == Reason::kNoMajority &&
          std::all_of(troubles_.begin(), troubles_.end(), [](const Trouble& trouble) {
            return trouble.unreached || trouble.leaderless;
@@ -508,8 +509,9 @@ Cluster with_new_members(Cluster cluster) {
       });
       cluster.nodes.push_back(found);
     }
-    // `members` has no addresses for the group's original members. To find those, also add the
-    // peers that the answering node is connected to.
+    // The member list in the answer has no addresses for the group's original members, because
+    // nodes get those from --peers. So take the missing addresses from the answering node's list of
+    // connections.
     const auto& peers = answer.message.status().peers();
     if (members.empty() || peers.size() > static_cast<int>(kMembersMax)) continue;
     for (const net::Status::Peer& peer : peers) {

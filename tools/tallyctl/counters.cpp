@@ -222,10 +222,9 @@ void CounterWalk::on_removed(const Client::Done& done) {
     }
     return;
   }
-  // It is not a failure if another client has changed the counter in the meantime:
-  // - kRefused: The counter has a different value now.
-  // - kRecordsFull: The counter is already gone, and the cluster has no room to create it again for
-  //   the subtraction.
+  // A counter is removed by subtracting its value. It is no failure if another client has changed
+  // it first (kRefused), or removed it, so that the subtraction would need room for a new counter
+  // (kRecordsFull).
   const bool has_changed = done.reason == Reason::kRefused || done.reason == Reason::kRecordsFull;
   if (!has_changed && !failure_) failure_ = done;
 }

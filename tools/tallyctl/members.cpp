@@ -54,11 +54,12 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
 // means that there is no majority now. `silent` contains the members that do not answer.
 int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
-  // A voter counts as running if it answers. It also counts if the user is replacing it or moving
-  // it to a new address, because tallyctl has already checked that the node there answers.
+  // Returns true if the voter will be running. If the user is replacing a silent voter or changing
+  // its address, the voter counts as running, because tallyctl has already reached the new node or
+  // address.
   const auto is_running = [&](uint64_t id) {
-    // A node's status lists the members without directory ids. So in `members`, only a node that is
-    // about to join has a directory_id other than 0.
+    // A directory_id other than 0 marks a new node that is about to join. Existing members come
+    // from the leader's status, which leaves this field at 0.
     return !silent.contains(id) || members.at(id).directory_id() != 0 ||
            members.at(id).address() != silent.at(id).address();
   };
@@ -282,9 +283,8 @@ Problem Changer::disk_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
   if (member.directory_id() == 0 || old == now.end()) return {};
-  // The user may simply be repeating a command that has already added this node. That is not an
-  // error. Assume that it is the same node if its address is unchanged and the leader is connected
-  // to it.
+  // The user may be repeating a command that has already added this node, which is no error. Assume
+  // so if the existing member with this id has not moved, and the leader is connected to it.
   const bool has_moved =
       !old->second.address().empty() && old->second.address() != member.address();
   if (!has_moved && is_connected(leader_, member.id())) return {};
@@ -598,9 +598,9 @@ std::string Changer::go_to(const MemberMap& target) {
           is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalPatience);
       if (is_final) return why;
     }
-    // Restart the timeout if the status text has changed, because that shows progress. Ignore the
-    // text while a new node is catching up: it then contains the leader's log length, which can
-    // grow even if the node is stuck.
+    // A change in the status text `why` shows progress, so restart the timeout. But not while a new
+    // node is catching up (`waits`): the text then contains the leader's log length, which grows
+    // even if that node is stuck.
     if (!waits && why != progress) until = monotonic_now() + timeout_of(flags_);
     progress = why;
     sleep_for(kPollInterval);

@@ -169,9 +169,8 @@ std::string Survivor::remove_others() {
   const Member self{.id = identity_.node_id,
                     .directory_id = identity_.directory_id,
                     .address = members_.find(identity_.node_id)->address};
-  // Update the node file before the log, so that an interrupted command can be repeated. Updating
-  // the node file twice does no harm, but the command refuses to run once the log lists this node
-  // as the only member.
+  // Once the log lists this node as the only member, this command refuses to run again. So update
+  // the file NODE first and the log last. An interrupted command can then safely be repeated.
   std::string error = node_file_.leave_others(self, members_.all());
   if (!error.empty()) return error;
 

@@ -157,8 +157,9 @@ class Debugger {
   std::string controls_json(size_t number) const {
     // Maps the id of each fault to a pair: whether the fault is switched on, and the fault itself.
     std::map<int64_t, std::pair<bool, const sim::Fault*>> faults;
-    // Each edit by the user creates a new run. Go back through the runs before those edits too, so
-    // that the page can list the faults that the user has removed, as switched off.
+    // The page also lists faults that the user has removed, so that they can be switched on again.
+    // Each edit creates a new run, so collect the faults from this run and all its earlier
+    // versions.
     for (std::optional<size_t> run = number; run; run = runs_[*run].before) {
       for (const sim::Fault& fault : runs_[*run].spec.plan) {
         faults.try_emplace(fault.id(), run == number, &fault);
@@ -211,7 +212,8 @@ class Debugger {
     simdjson::dom::element wanted;
     // The repetitions use new random numbers starting at this simulated time.
     int64_t at_us = 0;
-    // The number of repetitions so far. The browser can ask again to improve the estimate.
+    // The browser may ask several times for the same `at_us`. `first` says how many seeds its
+    // earlier requests have tried, so that this request can continue with the next seed.
     uint64_t first = 0;
     if (parser.parse(body).get(wanted) || wanted["at_us"].get(at_us) ||
         wanted["first"].get(first)) {
@@ -226,9 +228,8 @@ class Debugger {
     uint64_t failed_count = 0;
     do {
       ++count;
-      // Repeat the run, but switch to a different seed at the time `at_us`. Adding `first` skips
-      // the seeds that the browser's earlier requests have tried for this time. `count` starts at
-      // 1, so the original seed is never used.
+      // Repeat the run, but switch to an untried seed at the time `at_us`. The sum skips the
+      // original seed, and also the `first` seeds that were tried earlier.
       spec.redraw = {sim::VirtualTime(std::chrono::microseconds(at_us)), spec.seed + first + count};
       const sim::SeedReport report = runner.run(spec);
       if (report.verdict() == "violation" && sim::fingerprint(report) == failure) ++failed_count;

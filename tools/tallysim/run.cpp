@@ -126,8 +126,8 @@ class EventTexts {
     CHECK(file_ != nullptr, "no memory for the run's events");
     spec.trail = file_;
     spec.trail_first = 1;
-    // A saved run has a hash for each event only up to this number. Later events cannot be compared
-    // one by one, so do not record them.
+    // A saved run contains hashes of only its first kMarkCountMax events. Later events cannot be
+    // compared with the replay one by one, so do not record them.
     spec.trail_last = sim::Digest::kMarkCountMax;
   }
   ~EventTexts() {

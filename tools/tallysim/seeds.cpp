@@ -88,12 +88,12 @@ std::string read_slurm(SlurmTask& task, bool& is_set) {
   return {};
 }
 
-// Finds out which part of the seeds this Slurm task (one of many copies of this program) must run.
-// Sets `index` to that part, counting from 1. If `count`, the number of parts, is 0, sets it to the
-// number of tasks.
+// Slurm runs many copies (tasks) of this program, which split the seeds into `count` parts. Sets
+// `index` to this task's part, counting from 1. If `count` is 0, sets it to the number of tasks.
+// Returns an error message, or an empty string on success.
 std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& count) {
-  // If the user has given the number of parts, task N runs part N. This lets the user rerun a
-  // single task. Slurm's own count would be wrong then, because it would be 1.
+  // The user has said into how many parts to split the seeds, so task N runs part N. Ignore Slurm's
+  // number of tasks, which is 1 when the user reruns a single task.
   if (count > 0) {
     index = task.id;
     if (task.step == 1 && index >= 1 && index <= count) return {};

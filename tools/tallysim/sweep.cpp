@@ -370,9 +370,9 @@ class Sweep {
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
     if (system == nullptr) return;
     std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // Put back the common Raft events, such as elections, so that missing ones are reported as
-    // untested. Do this only if a commit was seen, which shows that the simulator can observe such
-    // events in this system.
+    // Only events with a count of 0 are reported as untested, so add a 0 for each common Raft event
+    // that never occurred. But if not even a commit was seen, this system may not report such
+    // events at all.
     if (counts.contains("committed")) {
       for (const NoteKind note : sim::kGeneralNotes) {
         counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);
