@@ -256,8 +256,9 @@ void Requests::on_read_index(const ClientResponse& response) {
     node_.note(NoteKind::forward_answer_late);
     return;
   }
-  // Include older reads that still have no index, for example because an answer was lost. This is
-  // safe: a read may use any index that the leader chose after the read arrived.
+  // Use the leader's answer also for earlier reads that still wait for a read index, for example
+  // because their own answer was lost. This is safe, because the leader chose this index after
+  // those reads arrived.
   const auto first_waiting = first_without_index();
   if (response.outcome != Outcome::kOk) {
     fail_reads(first_waiting, end, response.reason, response.error_msg);

@@ -14,7 +14,8 @@ namespace {
 // The shortest pause between two attempts to hand leadership over to a node with a higher priority,
 // in election timeouts.
 constexpr int kYieldPauseMin = 4;
-// The pause doubles after each attempt, up to this many election timeouts.
+// A leader that keeps failing to hand leadership over to a node with a higher priority doubles its
+// pause between attempts. This is the longest pause, in election timeouts.
 constexpr int kYieldPauseMax = 256;
 
 }  // namespace
@@ -399,12 +400,15 @@ void Raft::on_append_reply(NodeId from, const AppendReply& reply) {
     progress->priority = reply.priority;
   }
   if (is_from_before_loss(*progress, reply)) return;
+  const bool is_repaired = progress->repair != 0 && reply.repair == 0;
   if (reply.repair != progress->repair) begin_repair(*progress, reply);
   if (reply.success) {
     on_append_success(*progress, reply);
   } else {
     on_append_refusal(*progress, reply);
   }
+  // A repaired follower counts towards a quorum again, so more entries may be committed now.
+  if (is_repaired) maybe_commit();
   confirm_reads();
 }
 
@@ -442,8 +446,6 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
   progress.repair_index = LogIndex(0);
   if (reply.repair == 0) {
     note(NoteKind::follower_whole, progress.id);
-    // The follower counts towards a quorum again, so more entries may be committed now.
-    maybe_commit();
     return;
   }
   note(NoteKind::follower_damaged, progress.id);

@@ -68,8 +68,8 @@ class Sessions {
   // Returns the numbers of all open sessions, in ascending order.
   std::vector<uint64_t> numbers() const;
   bool contains(uint64_t id) const { return sessions_.contains(id); }
-  // Returns a hash of all sessions and their answers. The call is fast however many sessions there
-  // are, because it looks only at the few that have changed most recently.
+  // Returns a hash of all sessions and their stored answers. The call is fast even with many
+  // sessions, because each session's hash is cached, and only the few outdated ones are recomputed.
   uint64_t hash() const;
 
   // begin_snapshot() saves the sessions for a snapshot, each as a separate string of bytes. load()

@@ -207,10 +207,10 @@ void RedisServer::receive(Connection& connection) {
   settle_memory(connection);
 }
 
-// Executes the commands in `bytes` in order, until one has to wait. Keeps the rest in
-// `connection.in`.
-// REQUIRES: `connection.in` is empty, or `bytes` is all of `connection.in`, with any new data
-// already appended.
+// Executes the Redis commands in `bytes` in order, until one is incomplete or has to wait, for
+// example for the leader. Keeps the unexecuted bytes in the input buffer `connection.in`.
+// REQUIRES: if `connection.in` is not empty, `bytes` refers to that whole buffer. So the caller
+// must first append any new input to it.
 void RedisServer::execute_all(Connection& connection, std::string_view bytes, Allowance allowance) {
   const bool in_place = connection.in.empty();
   const size_t whole = bytes.size();

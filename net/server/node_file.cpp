@@ -336,8 +336,9 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
 std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
-  // Also ban the members that the log lists, by the ids of their data directories. The peers saved
-  // in this file lack any node whose addition to the group is not committed yet.
+  // A node whose addition to the group is not committed yet may be listed only in the Raft log
+  // (`members`), not in the saved peers. So put the log's members, too, on the list of nodes whose
+  // connections are refused.
   for (const Member& member : members) {
     const bool is_other = member.id != self.id && member.directory_id != 0;
     if (is_other) content.add_left_behind(member.directory_id);

@@ -53,8 +53,9 @@ size_t ClientNetwork::index_of(NodeId node) const {
 // connect now. The caller must then drop its message.
 ClientNetwork::Link* ClientNetwork::open_link(NodeId to) {
   Link& link = links_[index_of(to)];
-  // The link has failed, and the next flush() will report that none of the pending requests reached
-  // the node. Send nothing before then, or the report could be wrong.
+  // Connecting to the node has failed, and the next flush() will tell the client that none of its
+  // pending requests arrived. Do not reconnect before then: a request could arrive, and make that
+  // report false.
   if (link.broken) return nullptr;
   if (link.connection->is_open()) return &link;
   const Time now = monotonic_now();

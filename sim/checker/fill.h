@@ -31,11 +31,12 @@
 
 namespace tally::sim::checker {
 
-// A jump in the counter's value that no successful operation has caused. If one read returns 5 and
-// the next returns 8, unanswered increments must have added the missing 3.
+// A rise of the counter that unanswered increments must have caused. For example, if a read returns
+// 5 and the next successful operation is a read that returns 8, unanswered increments must have
+// added 3.
 //
-// `from`, `low` and `high` are counter values, converted to unsigned numbers. For a falling
-// counter, the conversion reverses their order, so that every counter appears to grow.
+// `from`, `low` and `high` hold counter values plus 2^63, which makes them unsigned. If the counter
+// only falls, all bits are then inverted, so that the same code can treat it as a rising counter.
 struct Stage {
   // The counter's value before the jump, which is the result of the previous successful operation.
   uint64_t from;

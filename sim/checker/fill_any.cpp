@@ -358,7 +358,8 @@ class AnyFiller {
     if (!budget_.spend(1 + list_suffixes(amount) / kClassesPerState)) return std::nullopt;
     // The part of `amount` that is still missing.
     uint64_t rest = choice.empty() ? amount : 0;
-    // The position in suffixes_ of the next delta to try.
+    // The search tries the available increment sizes from largest to smallest, for example +5, +3,
+    // +1. `at` is the position of the next size to try in this list (suffixes_).
     size_t at = 0;
     bool back = !choice.empty();
     // Collect increments, largest first, until they add up to `amount`.

@@ -469,8 +469,9 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
   // A client's operations must not overlap in time or share a sequence number. Neither can have
   // happened if each client's operations were in order, so skip the slow check in that case.
   if (watch.in_order()) return error.empty();
-  // Run the check even if parsing has stopped at an invalid line. The user should see the first
-  // error in the file, and `out` holds only the operations above the invalid line.
+  // Look for operations that conflict with each other even if parsing has stopped at an invalid
+  // line. Any such conflict lies above that line, and the user should see the first error in the
+  // file.
   const Conflict conflict = find_conflict(out);
   if (conflict.reason.empty()) return error.empty();
   error = fmt::format("{}:{}: {} (see line {})", file_name, line_of(text, conflict.second),

@@ -17,8 +17,9 @@ void fit_params(const System& system, Params& params);
 // faults, and are adapted to the system under test. `run` is used only to find out which system
 // that is.
 Params calm_params_for(const Params& run);
-// Adapts a random fault plan to `system`. Removes the faults that the system does not allow, and
-// replaces triggers that work only with Tally.
+// Adapts `plan`, the faults chosen for a run, to `system`. Removes the faults that the system does
+// not allow. A fault that waits for an event that only Tally reports will instead wait for a
+// general event, such as a leader's election.
 void fit_plan(const System& system, std::vector<Fault>& plan);
 
 }  // namespace tally::sim

@@ -373,8 +373,9 @@ std::string in_words(std::string reason, const History& history,
 }
 
 int64_t violation_ns(const RunResult& result, const Story& story) {
-  // The check named "witness" compares the clients' answers with the log after the run has ended.
-  // The mistake happened earlier, so return the time when the log entry in question was committed.
+  // The check named "witness" replays the log only after the run has ended. If it blames a log
+  // entry, such as a command that no client has sent, return the time when that entry was
+  // committed.
   const Story::NodeState* commit = commit_of_entry(result, story);
   if (commit != nullptr && result.violation->oracle == "witness") {
     return commit->at.time_since_epoch().count();

@@ -105,8 +105,8 @@ std::vector<int64_t> rounder_values(int64_t value, int64_t unit) {
     const bool nearer_above = value - below > grain / 2;
     for (const int64_t rounded :
          {nearer_above ? below + grain : below, nearer_above ? below : below + grain}) {
-      // Rounding may change a time by its own size or by 20 ms, whichever is larger. For example, 3
-      // ms may become 10 ms, but not 100 ms.
+      // Skip a rounded time that is too far from the original. A time may at most double, or change
+      // by 20 ms if that allows more. For example, 3 ms may become 10 ms, but not 50 ms.
       const int64_t far = std::max(value, unit * 20);
       if (rounded > 0 && std::max(rounded, value) - std::min(rounded, value) <= far) {
         values.push_back(rounded);

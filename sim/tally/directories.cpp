@@ -22,6 +22,12 @@ uint64_t Directories::known(const TallyHost& host, NodeId peer) const {
   return nodes_[host.number()].known[peer.value() - 1];
 }
 
+bool Directories::refuses(const Node& node, const Node& peer, const TallyHost& peer_host) {
+  const uint64_t found = peer_host.directory_id();
+  return !accepts_directory(node.known[peer_host.number()], found, peer.was_added, node.waits) &&
+         !node.lists.contains(peer_host.id(), found);
+}
+
 bool Directories::is_new(const TallyHost& host) const {
   return host.has_node() && !host.node().raft().has_joined() && nodes_[host.number()].waits;
 }
@@ -32,10 +38,7 @@ bool Directories::accepts(Node& node, const Node& peer, const TallyHost& peer_ho
   // Each data directory has a random id, so a changed id reveals that the peer has lost its data.
   uint64_t& known = node.known[peer_host.number()];
   const uint64_t found = peer_host.directory_id();
-  if (!accepts_directory(known, found, peer.was_added, node.waits) &&
-      !node.lists.contains(peer_host.id(), found)) {
-    return false;
-  }
+  if (refuses(node, peer, peer_host)) return false;
   // When `node` first meets a peer that has been in the group from the start, it remembers the id
   // of the peer's data directory. For peers added later, it learns that id from the list of
   // members.
@@ -100,7 +103,11 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
   // Nodes that were removed from the group are of no interest here.
   std::vector<uint32_t> numbers;
   for (const TallyHost* host : behind) {
-    if (find(*newest, *host) != nullptr) numbers.push_back(host->number());
+    const bool refuses_a_voter = std::ranges::any_of(running, [&](const TallyHost* peer) {
+      return peer != host && votes_in(newest, peer) &&
+             refuses(nodes_[host->number()], nodes_[peer->number()], *peer);
+    });
+    if (refuses_a_voter && find(*newest, *host) != nullptr) numbers.push_back(host->number());
   }
   return numbers;
 }

@@ -73,6 +73,7 @@ class Directories {
   };
 
   const Member* find(const TallyHost& host, const TallyHost& peer) const;
+  static bool refuses(const Node& node, const Node& peer, const TallyHost& peer_host);
   static bool accepts(Node& node, const Node& peer, const TallyHost& peer_host);
 
   // What is known about the node on each host. The index is the number of the host.

@@ -28,8 +28,8 @@ class Digest {
   // The number of events between two checkpoints. A checkpoint is a saved hash of the run so far,
   // and is used to compare two runs.
   static constexpr uint64_t kCheckpointInterval = 64;
-  // At most this many marks (see the top of this file) are saved, so that long runs do not need too
-  // much memory.
+  // A mark is a 16-bit hash of the run so far, saved after each event to show where two runs begin
+  // to differ. To limit memory use, no more marks are saved after this many events.
   static constexpr size_t kMarkCountMax = 100'000;
 
   // Adds one value to the digest. This runs dozens of times per event, so it multiplies only once.

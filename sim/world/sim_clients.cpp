@@ -366,10 +366,12 @@ void SimClients::begin_probe() {
 void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   SimClient& client = clients_[number];
   const auto& response = std::get<ClientResponse>(envelope.message);
-  // The last client, the prober, tests whether the nodes can still commit entries.
+  // The last client in the list is the prober: it sends a test command at the end of a run, to find
+  // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // A rejection also proves a commit. We assume that the prober's command is valid, so only the
-  // state machine can reject it, and the state machine sees only committed commands.
+  // Even a rejection proves that the test command was committed. We assume that the command is well
+  // formed, so only the state machine can reject it, and the state machine sees only committed
+  // commands.
   const bool decided = response.outcome == Outcome::kOk || response.outcome == Outcome::kRejected;
   if (prober && decided) probe_done_ = true;
   // Save the session for check_expired(), because on_response() may reset it.

@@ -155,9 +155,9 @@ class Verdicts(unittest.TestCase):
         for counter_number in range(20 if os.environ.get("TALLY_SANITIZE") else 60):
             for exit_code, history in histories.items():
                 operations = both_signs if counter_number % 2 else AMBIGUOUS
-                # The history for exit code 1 must contain a violation. So give wrong answers to all
-                # its counters from number 17 onwards (17 is arbitrary). However many threads the
-                # checker uses, it must report the first wrong counter, number 17.
+                # Exit code 1 means that the checker found a wrong answer. Give many counters wrong
+                # answers (from number 17, an arbitrary choice), to test that the checker reports
+                # the same counter with any number of threads.
                 if exit_code == 1 and counter_number >= 17:
                     operations = STALE if counter_number % 3 else both_signs[:3]
                 if exit_code == 4 and counter_number % 5 == 3:

@@ -699,8 +699,9 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
   expect_silent();
 }
 
-// A node that has lost its disk no longer knows whom it voted for, even after it gets its log back
-// and restarts. This is safe if it does not vote again in that term.
+// A node that loses its disk forgets whom it voted for, even if it then gets its log back and
+// restarts. The simulator must not report this as a bug, because the node refuses to vote again in
+// that term.
 TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);

@@ -421,7 +421,8 @@ TEST(SimNetworkTest, LinksDrawForThemselves) {
 TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
   Net whole(noisy);
   Net cut(noisy);
-  // One network loses ten messages because a link is cut.
+  // The network `cut` loses ten messages because the link is down while they are sent. The argument
+  // +1 takes the link down, and -1 restores it.
   cut.network.cut(0, 1, +1);
   cut.send_many(1, 2, 10);
   cut.network.cut(0, 1, -1);

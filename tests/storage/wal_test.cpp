@@ -390,8 +390,8 @@ class CrashRun {
     for (const Entry& each : in_flight->entries) bytes += record_bytes(each.data.size());
     const uint64_t segment_bytes =
         config_.segment_bytes - kSegmentRecordBytes - segment_reserve_bytes(config_.segment_bytes);
-    // Otherwise, the write must be complete. Only a write that is too large to be synced at once
-    // may lack its last entries.
+    // If any part of the write that the crash interrupted has survived, all of it must have. Only a
+    // write that is too large for one disk sync may lack its last entries.
     const bool atomic = bytes <= std::min(config_.batch_bytes_max, segment_bytes);
     for (size_t i = atomic ? in_flight->entries.size() : 0; i <= in_flight->entries.size(); ++i) {
       State state = acknowledged;

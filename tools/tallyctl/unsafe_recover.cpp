@@ -189,8 +189,9 @@ std::string Survivor::remove_others() {
   return error_;
 }
 
-// Returns an error message if the running voters and this node still form a majority, because the
-// group can then continue without losing data. Otherwise, returns an empty string.
+// Asks the other voters whether they are running. If those that are, together with this node
+// (`survivor`), form a majority, returns an error message: a forced recovery would needlessly risk
+// losing data. Otherwise, returns an empty string.
 std::string find_majority(const Survivor& survivor, ClusterFlags flags) {
   flags.cluster = survivor.node_file().cluster();
   flags.group = survivor.node_file().group();
