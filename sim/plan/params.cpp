@@ -365,6 +365,11 @@ Params draw_params(uint64_t seed) {
   // node to be crashed is already down.
   const int64_t window_ms = params.duration_ms() - faults.calm_start_ms() - faults.calm_end_ms();
   faults.set_interval_ms(std::min(faults.interval_ms(), window_ms / 4));
+  // Snapshots that are written one byte at a time cause very many events, even in a healthy run.
+  // The seed 110000622 needed slightly more than the usual limit.
+  if (params.raft().snapshot_piece_bytes() == 1) {
+    params.set_event_count_max(2 * params.event_count_max());
+  }
   return params;
 }
 

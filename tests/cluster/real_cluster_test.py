@@ -381,6 +381,28 @@ def test_a_damaged_node_meets_a_replaced_leader():
         cluster.wait_equal(limit=10)
 
 
+def test_a_change_that_needs_a_damaged_node_is_refused():
+    # Node 4 loses its log and its vote. Its repair needs all other voters, so it stays damaged for
+    # as long as node 5 is down.
+    with Cluster(BIN, nodes=5, flags=FAST) as cluster:
+        cluster.wait_leader()
+        cluster.ctl("inc", "hits")
+        cluster.ctl("transfer", "1", code=None)
+        cluster.wait_equal()
+        cluster.kill(5)
+        cluster.kill(4)
+        for file in cluster.data(4).glob("wal-*"):
+            file.unlink()
+        cluster.start(4)
+        change = ("members", "set", "--voters", "1,4")
+        wait_for(lambda: "node 4 has a damaged log" in cluster.ctl(*change, "--plan").stdout,
+                 "the plan names the damaged node")
+        plan = cluster.ctl(*change, "--plan").stdout
+        expect("the leader refuses this step" in plan, plan)
+        said = cluster.ctl(*change, code=3).stderr
+        expect("are damaged: node 4" in said, said)
+
+
 def test_a_node_catches_up_through_old_lists_of_members():
     # Node 3 is down while nodes 4 and 5 join the group. It then gets the missing log entries from
     # the new leader, node 5.

@@ -51,7 +51,8 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
 }
 
 // Returns how many more voters may fail before the group loses its majority. A negative result
-// means that there is no majority now. `silent` contains the members that do not answer.
+// means that there is no majority now. `silent` contains the members whose answers are missing or
+// do not count.
 int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
   // Returns true if the voter will be running. If the user is replacing a silent voter or changing
@@ -161,6 +162,7 @@ class Changer {
   Problem add_nodes(const std::string& list, bool votes, MemberMap& members) const;
   Problem mistaken_node(uint64_t replaced) const;
   MemberMap silent_members() const;
+  MemberMap unavailable_members() const;
   std::vector<MemberMap> steps() const;
   std::map<uint64_t, uint64_t> lags() const;
   void print_plan() const;
@@ -446,6 +448,18 @@ MemberMap Changer::silent_members() const {
   return silent;
 }
 
+// Returns the members that cannot help to form a majority now, because they do not answer or have a
+// damaged log.
+MemberMap Changer::unavailable_members() const {
+  MemberMap unavailable = silent_members();
+  const MemberMap members = members_of(leader_);
+  for (const auto& peer : leader_.peers()) {
+    const auto member = members.find(peer.id());
+    if (peer.replication() == "repair" && member != members.end()) unavailable.insert(*member);
+  }
+  return unavailable;
+}
+
 // Returns the lists of members that the group goes through: first the current list, and then the
 // list after each step of the change.
 std::vector<MemberMap> Changer::steps() const {
@@ -470,6 +484,7 @@ std::map<uint64_t, uint64_t> Changer::lags() const {
 // Prints each step of the change, and how many nodes may fail before, during and after it.
 void Changer::print_plan() const {
   const MemberMap silent = silent_members();
+  const MemberMap unavailable = unavailable_members();
   const auto may_fail = [](int64_t spare) {
     return spare < 0 ? "the leader refuses this step, because too few of them answer"
                      : fmt::format("{} more may fail", spare == 0 ? "no" : std::to_string(spare));
@@ -484,17 +499,22 @@ void Changer::print_plan() const {
       text += fmt::format(
           ". Until this step is complete, it needs {} of the voters {}, and also {} of {}: {}",
           before.size() / 2 + 1, fmt::join(before, ", "), after.size() / 2 + 1,
-          fmt::join(after, ", "), may_fail(spare_count_during(all[step - 1], all[step], silent)));
+          fmt::join(after, ", "),
+          may_fail(spare_count_during(all[step - 1], all[step], unavailable)));
     }
     for (const net::Member& member : moved(all[step - 1], all[step])) {
       text += fmt::format("; node {} gets the address {}", member.id(), member.address());
     }
     fmt::print("step {}: {}\n", step, text);
   }
-  const int64_t spare = spare_count(all.back(), silent);
+  const int64_t spare = spare_count(all.back(), unavailable);
   fmt::print("after:  {}{}\n", describe(all.back()),
-             silent.empty() || spare < 0 ? "" : ". Now, " + may_fail(spare));
-  for (const auto& [id, member] : silent) fmt::print("node {} does not answer the leader\n", id);
+             unavailable.empty() || spare < 0 ? "" : ". Now, " + may_fail(spare));
+  for (const auto& [id, member] : unavailable) {
+    fmt::print("node {} {}\n", id,
+               silent.contains(id) ? "does not answer the leader"
+                                   : "has a damaged log, so its answers do not count");
+  }
   for (const auto& [id, lag] : lags()) {
     fmt::print("node {} lacks {} of {} log entries\n", id, lag, leader_.last_index());
   }
@@ -503,9 +523,9 @@ void Changer::print_plan() const {
 // Prints the steps of the planned membership change as one JSON object, for other programs to read.
 // docs/interfaces.md describes its fields.
 void Changer::print_plan_json() const {
-  const MemberMap silent = silent_members();
+  const MemberMap unavailable = unavailable_members();
   std::vector<uint64_t> silent_ids;
-  for (const auto& [id, member] : silent) silent_ids.push_back(id);
+  for (const auto& [id, member] : silent_members()) silent_ids.push_back(id);
   const std::vector<MemberMap> all = steps();
   const auto members_json = [&](const MemberMap& members) {
     const std::vector<uint64_t> voters = voters_in(members);
@@ -515,7 +535,7 @@ void Changer::print_plan_json() const {
     }
     return fmt::format("\"voters\":[{}],\"learners\":[{}],\"majority\":{},\"may_fail\":{}",
                        fmt::join(voters, ","), fmt::join(learners, ","), voters.size() / 2 + 1,
-                       spare_count(members, silent));
+                       spare_count(members, unavailable));
   };
   std::string steps_json;
   for (size_t step = 1; step < all.size(); ++step) {
@@ -524,9 +544,10 @@ void Changer::print_plan_json() const {
       moved_json += fmt::format("{}{{\"id\":{},\"address\":{}}}", moved_json.empty() ? "" : ",",
                                 member.id(), json_string(member.address()));
     }
-    steps_json += fmt::format("{}{{{},\"may_fail_during\":{},\"moved\":[{}]}}",
-                              step == 1 ? "" : ",", members_json(all[step]),
-                              spare_count_during(all[step - 1], all[step], silent), moved_json);
+    steps_json +=
+        fmt::format("{}{{{},\"may_fail_during\":{},\"moved\":[{}]}}", step == 1 ? "" : ",",
+                    members_json(all[step]),
+                    spare_count_during(all[step - 1], all[step], unavailable), moved_json);
   }
   std::string behind_json;
   for (const auto& [id, lag] : lags()) {
