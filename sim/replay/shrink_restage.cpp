@@ -157,6 +157,11 @@ RunSpec restaged(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt) {
   if (dice.one_in(2)) lower_numbers(shorter.operations, dice);
   change_params(shorter.params, dice);
   if (dice.one_in(2)) make_noise_random(spec.noise, *shorter.params.mutable_network(), dice);
+  // The failure may need a full table of idempotency keys. A few operations fill only a small one.
+  const auto has_key = [](const auto& each) { return each.manner() == ClientOperation::KEYED; };
+  if (std::ranges::any_of(shorter.operations, has_key) && dice.one_in(2)) {
+    shorter.params.mutable_workload()->set_keys_max(dice.between(1, kOperationsMax));
+  }
   shorter.noise.clear();
   shorter.params.set_duration_ms(end_ms - begin_ms + spec.params.raft().election_timeout_ms());
   return shorter;

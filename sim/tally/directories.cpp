@@ -28,6 +28,10 @@ bool Directories::refuses(const Node& node, const Node& peer, const TallyHost& p
          !node.lists.contains(peer_host.id(), found);
 }
 
+bool Directories::has_heard_of(const TallyHost& host, const TallyHost& peer) const {
+  return !nodes_[host.number()].lists.find(peer.id()).empty();
+}
+
 bool Directories::is_new(const TallyHost& host) const {
   return host.has_node() && !host.node().raft().has_joined() && nodes_[host.number()].waits;
 }

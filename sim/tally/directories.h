@@ -44,6 +44,9 @@ class Directories {
   // Returns true if the host's node has never joined the group and is waiting to be added. A real
   // node reports this to the administrator in its status.
   bool is_new(const TallyHost& host) const;
+  // Returns true if the node on `host` has a list of members that contains the id of `peer`. The
+  // list may be its own, or one that another node has reported.
+  bool has_heard_of(const TallyHost& host, const TallyHost& peer) const;
   // Returns the numbers of the `running` hosts that can never catch up. Such a host accepts only
   // the members that it knows, and all of those have been replaced. The operator must replace it as
   // well.

@@ -30,7 +30,10 @@ void TallyCluster::connect_to_running_nodes(const TallyHost& host) {
   if (host.state() != Host::State::kUp) return;
   for (const auto& other : hosts_) {
     if (other->state() != Host::State::kUp || !can_connect(host, *other)) continue;
-    directories_.are_connected(host, env_.queue.now(), host_at(other->number()));
+    const TallyHost& peer = host_at(other->number());
+    // Real nodes connect only if each of them finds the other in some list of members.
+    if (!directories_.has_heard_of(host, peer) || !directories_.has_heard_of(peer, host)) continue;
+    directories_.are_connected(host, env_.queue.now(), peer);
   }
 }
 
