@@ -377,11 +377,11 @@ class RedisServer final : public FrontEnd {
   std::vector<uint32_t> scratch_;   // temporary list; kept here to reuse its memory
   Time turn_began_;                 // when the last reply() began to execute waiting commands
 
-  // The connections whose reads wait for the next ReadIndexRequest to be sent. Only one such
-  // request is in flight at a time.
+  // Before this node answers a read, it asks the leader how far the log is committed. It asks only
+  // one such question at a time. These connections have reads that wait for the next question.
   std::vector<uint32_t> readers_;
-  // The connections for which the latest ReadIndexRequest was sent. That request asks the leader
-  // how far this node must apply the log before it may answer their reads.
+  // The connections for whose reads this node has already asked the leader how far the log is
+  // committed.
   std::vector<uint32_t> asking_;
   // If the leader has not answered the last ReadIndexRequest by this time, the request is
   // considered lost, and the server sends another one. kNever: no answer is expected.

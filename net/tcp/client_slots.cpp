@@ -26,8 +26,8 @@ Origin origin_of(int fd) {
   uint32_t v4 = 0;
   std::memcpy(&v4, v6.s6_addr + 12, sizeof(v4));
   if (IN6_IS_ADDR_V4MAPPED(&v6)) return Origin(ntohl(v4));
-  // Use only the first half of an IPv6 address, because a computer can usually choose the second
-  // half freely.
+  // Identify an IPv6 client by the first half of its address. A computer can usually choose the
+  // second half freely, so it could otherwise pose as many clients.
   uint64_t network = 0;
   std::memcpy(&network, v6.s6_addr, sizeof(network));
   return Origin(be64toh(network));

@@ -70,9 +70,8 @@ struct Filling {
   // They are listed in the order in which they took effect. Each element is the position of an
   // increment in the history.
   std::vector<uint32_t> ops;
-  // Says which elements of `ops` belong to which Stage: those of stage i end just before
-  // ops[ends[i]]. For example, {2, 3} gives ops[0] and ops[1] to the first stage, and ops[2] to the
-  // second.
+  // Divides `ops` into one group for each jump of the counter, by giving the end of each group. For
+  // example, {2, 3} means that ops[0] and ops[1] caused the first jump, and ops[2] the second.
   std::vector<uint32_t> ends;
 };
 

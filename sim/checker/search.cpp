@@ -356,8 +356,7 @@ class Search {
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {
-      // `limit` is the time up to which a search state has put all answered operations in order. So
-      // the state with the highest `limit` has come furthest.
+      // `limit` is a time in the history: the state explains all answers before this time.
       if (state.limit > best->limit) best = &state;
     }
     return *best;

@@ -349,8 +349,8 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
     return "a scenario can be varied only if it has neither `swarm` nor `expect`, and runs a "
            "single group of Tally nodes";
   }
-  // The random variation might be invalid, for example because it conflicts with a parameter that
-  // the user has set with --set. In that case, run the scenario without any variation.
+  // The random changes to the scenario may conflict with other settings, such as the user's --set
+  // options. In that case, run the scenario unchanged.
   RunSpec varied;
   if (make_run_spec(vary(plain, seed), seed, assignments, varied).empty()) {
     spec = std::move(varied);

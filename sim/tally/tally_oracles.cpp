@@ -82,8 +82,8 @@ void TallyOracles::on_start(const TallyHost& host) {
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
   // term.
   const NodeId vote = raft.hard_state().voted_for;
-  // If disk damage has destroyed the vote, the node stores kForgottenVote instead, even after its
-  // log is repaired. That value also prevents a second vote, so accept it.
+  // A node whose vote was destroyed by disk damage stores the marker kForgottenVote. This is as
+  // safe as keeping the vote, because the marker forbids the node to vote again in that term.
   const bool keeps_vote = promised.voted_for == kNoNode || promised.voted_for == kForgottenVote ||
                           vote == promised.voted_for ||
                           (watched.votes_lost && vote == kForgottenVote);

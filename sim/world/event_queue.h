@@ -67,8 +67,8 @@ enum class EventKind : uint8_t {
   // A client notices that its connection to a node is broken. `who` is the client. `a` is the id of
   // the node.
   kClientBroken,
-  // A client begins its next operation. `who` is the client. A client can have several lanes, which
-  // run operations in parallel like threads. `a` is the lane that begins the operation.
+  // The client `who` begins its next operation. A client can have several simulated threads, called
+  // lanes, and `a` says which of them runs the operation.
   kClientOperation,
   // A client's timer expires. `who` is the client. `a` is the timer's serial number. The client
   // ignores the event if it has set a newer timer since then.

@@ -371,11 +371,9 @@ def test_a_damaged_node_meets_a_replaced_leader():
         cluster.join(1)
         cluster.ctl("members", "replace", "1", f"1={cluster.address(1)}")
         cluster.ctl("transfer", "1")
-        # Node 5 comes back with a damaged log, so it asks nobody for votes.
+        # Node 5 comes back with a damaged log, which only the leader can repair. But the leader is
+        # the new node 1, and node 5 does not know it. The other nodes must tell node 5 about it.
         cluster.start(5)
-        # Node 1 was replaced while node 5 was down, and now leads. Node 5 must learn of the
-        # replacement from its peers, or it would reject the leader that has to repair its damaged
-        # log.
         wait_for(lambda: "follows n1" in cluster.log(5).partition("damaged")[2],
                  "the damaged node 5 follows node 1")
         cluster.wait_equal(limit=10)

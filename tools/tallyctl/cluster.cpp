@@ -509,9 +509,8 @@ Cluster with_new_members(Cluster cluster) {
       });
       cluster.nodes.push_back(found);
     }
-    // The member list in the answer has no addresses for the group's original members, because
-    // nodes get those from --peers. So take the missing addresses from the answering node's list of
-    // connections.
+    // The node's list of members contains addresses only for members that were added later. Find
+    // the addresses of the original members in the node's list of connections.
     const auto& peers = answer.message.status().peers();
     if (members.empty() || peers.size() > static_cast<int>(kMembersMax)) continue;
     for (const net::Status::Peer& peer : peers) {
