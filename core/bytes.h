@@ -35,9 +35,8 @@ class Bytes {
     if (content.empty()) return bytes;
     bytes.size_ = static_cast<uint32_t>(content.size());
     const bool small = bytes.size_ <= std::min(kSmall, kPassingSmall);
-    // Small values share a memory block, which is freed only when all of them are gone. Use
-    // separate blocks for short-lived values, so that a long-lived log entry cannot keep them in
-    // memory.
+    // Small values share a memory block, which is freed only when all of them are gone. So do not
+    // put short-lived values into the same block as log entries, which stay for a long time.
     char* memory = small ? bytes.take_shared(passing_block(), kPassingSharedBytes)
                          : bytes.make_block(bytes.size_);
     std::memcpy(memory, content.data(), bytes.size_);
@@ -75,7 +74,8 @@ class Bytes {
   // Values of up to this many bytes share memory blocks, so that a small log entry needs no
   // allocation of its own.
 #ifdef TALLY_SANITIZED
-  // Share no blocks, so that the sanitizer can check each value separately.
+  // In a sanitizer build, give every Bytes object its own allocation, so that the sanitizer can
+  // detect out-of-bounds accesses.
   static constexpr uint32_t kSmall = 0;
 #else
   static constexpr uint32_t kSmall = 512;
@@ -85,8 +85,8 @@ class Bytes {
   // Short-lived Bytes objects are packed together into memory blocks of this many bytes. The blocks
   // are small, because a block cannot be freed while even one of its objects is in use.
   static constexpr uint32_t kPassingSharedBytes = 1 << 10;
-  // Bytes::passing() packs a value of up to this many bytes into a memory block together with other
-  // values, which saves an allocation. A larger value gets a block of its own.
+  // Short-lived values of up to this many bytes are packed together into shared memory blocks, to
+  // save allocations. A larger value gets its own block.
   static constexpr uint32_t kPassingSmall = 256;
   // A memory block in which small values are stored one after the other, so that they need no
   // allocation of their own. The next value goes at the offset `used`.

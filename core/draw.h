@@ -1,5 +1,6 @@
-// draw() computes pseudo-random numbers by hashing, so it has no state to share, save or restore.
-// And if a code change adds or removes one random number, all the others stay the same.
+// draw() returns a pseudo-random number by hashing its arguments. Unlike an ordinary generator, it
+// has no state to share, save or restore, so adding or removing a call does not change the results
+// of other calls.
 #pragma once
 
 #include <cstdint>

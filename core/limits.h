@@ -36,8 +36,9 @@ struct NodeLimits {
   // The largest number of open sessions. At this limit, the cluster refuses new sessions, and never
   // closes old ones to make room. Some sessions are reserved (see usable_sessions()).
   uint64_t session_count_max = 100'000;
-  // The largest number of idempotency keys that the cluster remembers in order to recognise
-  // repeated commands. Part of this room is reserved (see usable_keys()).
+  // The cluster remembers the idempotency keys of commands, so that it does not execute a retry
+  // twice. It stores at most this many keys. New commands are refused slightly before this limit
+  // (see usable_keys()).
   uint64_t key_count_max = 1'000'000;
   // The largest number of idempotency keys for one client IP address. A nearly full table may
   // refuse new keys sooner, so that one client cannot take all the remaining room (see
@@ -60,13 +61,12 @@ struct NodeLimits {
   uint64_t kept_log_bytes = uint64_t{16} << 20;
 };
 
-// Returns how many of `count_max` sessions ordinary clients may use: 90 %. The rest is reserved, so
-// that nodes can still open sessions on behalf of Redis clients, which open none themselves.
+// Returns how many of `count_max` sessions ordinary clients may open: 90 %. The other 10 % are
+// reserved for the nodes themselves, which need sessions to execute the commands of Redis clients.
 constexpr uint64_t usable_sessions(uint64_t count_max) { return count_max - count_max / 10; }
 // Returns how many of `count_max` idempotency keys new commands may use: 95 %.
-//
-// The rest is reserved for clients that ask "was my command executed?". Answering "no" stores the
-// key, so that the cluster rejects the command if it arrives late.
+// The other 5 % are for clients that ask "was my command executed?". Before the cluster answers
+// "no", it must store the command's key, so that it can reject the command if it still arrives.
 constexpr uint64_t usable_keys(uint64_t count_max) { return count_max - count_max / 20; }
 
 // The upper limit of NodeLimits::entry_command_count_max.

@@ -30,8 +30,8 @@ class MapCapture {
   // old value is saved. Pass the current value, or null if the element does not exist.
   void keep(KeyView key, const Value* value) {
     is_next_known_ = false;
-    // read() needs each element's original value only once. So there is nothing to save if read()
-    // has already returned this element, or if an earlier change has saved its original value.
+    // An element is about to change. There is no need to save its old value if the reader is
+    // already past this key, or if we saved the value at an earlier change.
     const bool was_read = last_ && key <= KeyView(*last_);
     if (was_read || before_.find(key) != before_.end()) return;
     before_.emplace(key, value == nullptr ? std::nullopt : std::optional<Value>(*value));

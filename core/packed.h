@@ -77,8 +77,10 @@ class PackedReader {
       const auto byte = static_cast<uint8_t>(rest_[i]);
       value |= uint64_t{byte & 0x7Fu} << (7 * i);
       if ((byte & 0x80) != 0) continue;
-      // Reject a needlessly long encoding: the last byte may be 0 only if it is the only byte.
-      // Also reject an overflow: nine bytes hold 63 of the 64 bits, so a tenth byte must be 1.
+      // Reject two kinds of bad encoding:
+      // - Padding: the number has several bytes, and the last one is 0.
+      // - Overflow: the tenth byte is greater than 1. The first nine bytes carry 9 * 7 = 63 bits,
+      //   so only one of the 64 bits is left.
       const bool valid = (byte != 0 || i == 0) && (i + 1 < kPackedNumberBytesMax || byte == 1);
       if (!valid) break;
       rest_.remove_prefix(i + 1);

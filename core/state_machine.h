@@ -32,10 +32,11 @@ namespace tally {
 class SnapshotSource {
  public:
   virtual ~SnapshotSource() = default;
-  // Sets `item` to the next item. Returns false if there are no more.
+  // Sets `item` to the next part of the snapshot, such as one record. Returns false if there are no
+  // more.
   //
-  // A slow call delays commands. If you need more time, leave `item` empty and return true. The
-  // node then calls read() again.
+  // Return quickly, because the node cannot apply commands during this call. If you need more time,
+  // leave `item` empty and return true, and the node will call again.
   // REQUIRES: `item` is empty.
   virtual bool read(std::string& item) = 0;
 };
@@ -52,11 +53,12 @@ class StateMachine {
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state
   // machine that does not override this function has no such limit.
   virtual uint64_t record_count() const { return 0; }
-  // Returns how many records `command` would add. The node refuses the command if the result
-  // exceeds `enough`, the number of records for which it still has room.
+  // Returns how many records `command` would add. The node refuses the command if this exceeds its
+  // remaining room, `enough`.
   //
-  // To save work, you may return an overestimate if it is at most `enough`. Otherwise, return the
-  // exact count. Never return too little.
+  // For example, if there is room for 100 records and the command can add at most 10, you may
+  // return 10 without counting. But never underestimate, and count exactly if your estimate exceeds
+  // the room.
   // REQUIRES: command_error(command) is empty.
   virtual uint64_t added_record_count(std::string_view command, uint64_t enough) const {
     static_cast<void>(command), static_cast<void>(enough);

@@ -49,8 +49,8 @@ std::string commands_text(uint64_t index, std::string_view data) {
         text = fmt::format("session {} request {}: {}", command.session.number, command.sequence,
                            what);
         break;
-      // Do not print the key. The cluster executes only one request per key, so an attacker could
-      // block the real request by using its key first.
+      // Do not print the request's idempotency key. An attacker who knows the key could send a
+      // request with it first, and the cluster would then not execute the real request.
       case LogCommand::Kind::kExecuteOnce: text = "request with a key: " + what; break;
     }
   }

@@ -1,10 +1,8 @@
-// Dump shows a file of the data directory as text, for people who examine a damaged directory. It
-// accepts any bytes and never fails.
-//
-// Dump checks that each record is valid, is in the right place, and belongs to the right node. Only
-// recovery decides whether invalid bytes are damage or an unfinished write.
-//
-// The text leaves out the clients' session secrets, so that a reader cannot take over a session.
+// Turns a file of the data directory into readable text, for investigating damage.
+// - It accepts any bytes and never fails.
+// - It reports records that are invalid, misplaced or from another node. Unlike recovery, it does
+//   not try to tell damage from an unfinished write.
+// - It hides session secrets, which would let a reader take over a client's session.
 #pragma once
 
 #include <string>

@@ -1,8 +1,8 @@
-// The format of the log: the names of segment files, and the record types that only the log uses.
-// core/wire/record.h defines records in general, and storage/README.md describes every byte.
-//
-// All code that reads or writes the log uses these functions, so the format has only one parser.
-// They never access a disk, and the functions that read accept even invalid bytes.
+// This file defines the log's format on disk: the names of the segment files, and the log's own
+// record types. All code that reads or writes the log goes through this file, so there is only one
+// parser.
+// Nothing here accesses the disk, and the parser is safe to call on invalid bytes.
+// See core/wire/record.h for records in general, and storage/README.md for the exact layout.
 #pragma once
 
 #include <compare>
@@ -63,19 +63,21 @@ struct BatchHeader {
   // sector to the wrong place. So recovery accepts a header only if it finds the header at this
   // position.
   LogPosition own;
-  // The id of the data directory. Clients do not know this id, so they cannot send a command whose
-  // bytes recovery would mistake for a header.
+  // The id of the data directory. It protects against forged headers: a client could put bytes that
+  // look like a header into a command, but it does not know this id, so recovery would ignore them.
   uint64_t directory_id = 0;
-  // The log was already synced up to this position when the node wrote this header. A crash cannot
-  // lose synced data, so missing or invalid data before this position is damage.
+  // Recovery must tell a write that a crash interrupted (harmless) from data that was corrupted
+  // later (damage). This field makes that possible: the log had already been synced up to this
+  // position when the header was written. So bad or missing data before it must be damage.
   LogPosition proven;
   // The total size of the records that follow this header in the batch.
   uint64_t body_bytes = 0;
   // The node's term and vote after this batch of records. Every batch header repeats them, even if
   // they have not changed, so the newest header always has the current values.
   HardState hard_state;
-  // Batches are numbered from 1, and the count continues even in a new log. Other nodes remember
-  // these numbers, so they can tell when a node was restored from an old backup.
+  // The batch's serial number, starting at 1. It never restarts, even if the node replaces a
+  // damaged log. Other nodes remember the number, so if it goes backwards, they can tell that this
+  // node was restored from an old backup.
   uint64_t number = 0;
 };
 

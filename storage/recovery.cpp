@@ -142,9 +142,9 @@ class LogRecovery {
   LogPosition end_;
   // The newest entry that has been replayed.
   EntryMark last_;
-  // Each write's header records how far the log had been synced. Intact headers may follow the
-  // point where the log becomes unreadable, and this is the highest position that they record. If
-  // it lies beyond that point, synced data was damaged.
+  // How far the log is known to have been synced, according to headers found after the end of the
+  // valid data. For example, if the valid data ends at byte 500, but a later header says "synced up
+  // to byte 800", then synced data was damaged.
   Claim claim_;
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
@@ -202,7 +202,7 @@ Recovered LogRecovery::run(LogTail& tail) {
   return std::move(result_);
 }
 
-// ---- Reporting damage, and preparing a new log to replace a damaged one ----
+// ---- Handling a damaged log ----
 
 // Keeps track of the newest term and vote, and of the highest batch number. Call this for each
 // header, with its position in `at`. For a segment header, `batch` is 0.
@@ -213,8 +213,8 @@ void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64
   newest_hard_state_ = hard_state;
 }
 
-// Reports damage and returns false if the disk could not read some part of the log. Ignores read
-// errors in old files that are left over from a log that the node has already replaced.
+// Reports damage and returns false if the disk had a read error in the current log. Errors in
+// obsolete files, which are no longer part of the log, are ignored.
 bool LogRecovery::check_readable() {
   for (const LogPosition& place : unreadable_) {
     if (place.segment < files_[first_].number) continue;
@@ -247,8 +247,9 @@ void LogRecovery::prepare_repair(LogTail& tail) {
     claim_ = {};
     collect_claims(file, 0);
   }
-  // If there is no valid header, or if the damage may have destroyed a newer one, the node cannot
-  // know how it last voted.
+  // The node reads its last vote from the newest valid header in the log. The vote is lost if there
+  // is no such header. It also counts as lost if the damage may have destroyed a later header,
+  // because that header could have held a later vote.
   bool lost = newest_ == LogPosition{} || newest_batch_ < known_batch_;
   for (const SegmentFile& file : files_) {
     lost = lost || (file.shortened && file.number >= newest_.segment);
@@ -271,8 +272,8 @@ void LogRecovery::prepare_repair(LogTail& tail) {
 }
 
 bool LogRecovery::damaged(std::string_view file, uint64_t offset, std::string_view reason) {
-  // Report only the damage that was found first. More damage changes nothing, because the whole log
-  // is replaced in any case.
+  // Report only the first damage that is found. Further damage makes no difference, because any
+  // damage makes the node discard its whole log and fetch the entries from the leader again.
   if (result_.outcome == Recovered::Outcome::kDamaged) return false;
   result_.outcome = Recovered::Outcome::kDamaged;
   result_.torn_bytes = 0;
@@ -603,8 +604,8 @@ void LogRecovery::apply_batch() {
   }
   if (batch_entries_.empty()) return;
   const LogIndex first = batch_entries_.front().index;
-  // In Raft, a new entry replaces the old entry at its index and all later ones. A batch that
-  // begins before all entries recovered so far therefore replaces them all.
+  // In Raft, a new entry replaces the old entry at its index and all later ones. So if the first
+  // new entry has a lower index than every entry recovered so far, discard all of those entries.
   if (first <= result_.base.index) {
     // The entry before `first` was compacted, so its term is unknown. Use 0 for now.
     // join_snapshot() corrects it later.
@@ -687,8 +688,9 @@ bool LogRecovery::judge_rest(LogTail& tail) {
       --tail.last_number;
     }
   }
-  // Zeros and the remains of an interrupted write are not damage, unless a header proves that this
-  // part of the log was synced.
+  // `claim_.proven` is the furthest position that any header records as synced, and `end_` is where
+  // the valid data ends. If the valid data ends before the synced position, durable data was lost,
+  // so the log is damaged. Zeros or a half-finished write after the synced position are harmless.
   if (claim_.proven <= end_) return true;
   const bool in_last = claim_.proven.segment == end_.segment;
   return damaged(segment_name(claim_.proven.segment), in_last ? end_.offset : 0,
@@ -731,7 +733,8 @@ void join_snapshot(const Identity& expected, const std::string& damage, LogTail&
     return;
   }
   if (covered.index < result.base.index) {
-    // The log begins too late, leaving a gap after the snapshot.
+    // The log must continue where the snapshot ends, but here there is a gap. For example, the
+    // snapshot ends at entry 100 and the log starts at entry 151, so entries 101 to 150 are lost.
     result.outcome = Recovered::Outcome::kDamaged;
     result.message = fmt::format(
         "{}: the log begins behind index {}, and no snapshot covers what came before{}{}; {}",
@@ -773,8 +776,9 @@ void join_snapshot(const Identity& expected, const std::string& damage, LogTail&
     result.entries.clear();
     tail.reset_owed = true;
   } else if (result.base.index > LogIndex(0) && result.base.term == Term(0)) {
-    // Raft needs the term of the entry just before the log begins, but that term is unknown. So
-    // make the log begin right after the snapshot's last entry, whose term is known.
+    // If the log starts at entry 51, Raft needs the term of entry 50. Here, that term is unknown.
+    // But a snapshot records the term of its last entry, say entry 80. So drop the entries that the
+    // snapshot covers, and start the log at entry 81.
     result.entries.erase(
         result.entries.begin(),
         result.entries.begin() + static_cast<std::ptrdiff_t>(covered.index - result.base.index));

@@ -33,8 +33,9 @@ struct LogTail {
   // The position just after the last complete and valid write to the log. {0, 0} if the log has no
   // file yet.
   LogPosition end;
-  // The size of the segment file in which the log ends. 0 if the log must continue in a new file:
-  // there is no file yet, or a crash has left an unfinished write in it.
+  // After a restart, the node normally keeps appending to the log's last file, and this is that
+  // file's size in bytes. If there is no such file, or a crash left a half-finished write at its
+  // end, the value is 0, which tells the node to start a new file.
   uint64_t capacity = 0;
   // The number of the newest segment file, not counting an unused file that was created in advance
   // (see `has_spare`).
@@ -67,11 +68,12 @@ struct LogTail {
   std::vector<uint64_t> obsolete;
 };
 
-// Reads the log and finds out whether it is damaged. Blocks until it has finished.
-// - `expected`: the node to which the log must belong.
-// - `segment_bytes`: the size of a new segment file.
-// - `known_batch`: the log is damaged if it ends before the batch with this number.
-// - `tail`: receives what is needed to append to the log.
+// Reads the log from disk and checks it for damage. Blocks until it is done.
+// - `expected`: the node that the log must belong to.
+// - `segment_bytes`: the size of a new log file.
+// - `known_batch`: writes to the log (batches) are numbered, and the caller knows that the write
+//   with this number happened. A log that ends earlier is damaged.
+// - `tail`: receives what the caller needs to append to the log.
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 

@@ -12,8 +12,9 @@ namespace {
 
 // Returns how many bytes to write at a time when a new segment file is filled with zeros.
 constexpr uint64_t fill_chunk_bytes(uint64_t segment_bytes) {
-  // The zeros are written while the log is in use on the same disk, so a sync of the log may have
-  // to wait behind them. Writing only a little at a time keeps that wait short.
+  // While the node appends to one log file, it prepares the next one by filling it with zeros. Both
+  // files are on the same disk, so one large write of zeros would hold up the syncs of the log.
+  // That is why the zeros are written in small chunks.
   constexpr uint64_t kMost = uint64_t{128} << 10;
   return std::min(kMost, segment_bytes / 4);
 }
@@ -34,9 +35,9 @@ void SegmentFiles::start(const LogTail& tail) {
 // ---- Adding segments
 
 uint64_t SegmentFiles::add(const LogPosition& log_end, LogIndex last_before) {
-  // The new segment needs a number above both the newest file (last_number_) and the log's last
-  // segment (log_end.segment). The latter can be higher, because a large write adds segments before
-  // their files exist.
+  // Take the next unused segment number. Looking at the newest file (last_number_) is not enough: a
+  // large write reserves numbers for several segments before their files are created, so
+  // log_end.segment can be higher.
   const uint64_t number = std::max(last_number_, log_end.segment) + 1;
   begun_.push_back({number, last_before});
   return number;
@@ -109,8 +110,8 @@ void SegmentFiles::maybe_remove() {
     const bool free = begun_.size() >= 2 && begun_[1].last_before <= released_ &&
                       begun_[1].number <= open_number_;
     if (!free) return;
-    // Remove the file with the lowest number, even if it is not part of the log because a crash has
-    // left it without a valid header.
+    // Always remove the lowest-numbered file. This may be a leftover that is not part of the log,
+    // because a crash left it without a valid header.
     removing_ = Removing::kOldest;
   }
   disk_.remove(removing_name(), kRemove);
@@ -127,9 +128,9 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
     disk_.truncate(spare_name_, 0, kTruncate);
     return Result::kNothing;
   }
-  // These calls only prepare a file that holds no data yet, so they can be repeated when the disk
-  // has room again. A failed sync is never safe to repeat: the operating system may have discarded
-  // the data.
+  // If one of these calls fails on a full disk, we can retry later, because the file holds no log
+  // data yet. Syncs are deliberately not in this list: after a failed sync, the operating system
+  // may have discarded the data, so a retry is never safe.
   const bool can_repeat =
       token == kCreate || token == kTruncate || token == kFill || token == kRename;
   if (status == DiskStatus::kNoSpace && can_repeat) {

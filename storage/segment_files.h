@@ -65,8 +65,9 @@ class SegmentFiles {
 
   // ---- Disk calls
 
-  // The lowest token with which this class identifies its disk calls. Wal and SnapshotStore share
-  // the same Disk, so Wal uses lower tokens, and SnapshotStore uses a higher range.
+  // Each disk call is tagged with a number (a token) that shows who made the call. This class uses
+  // the tokens from this value upwards. Two other classes share the disk: Wal uses lower tokens,
+  // and SnapshotStore uses much higher ones.
   static constexpr DiskToken kFirstToken = 16;
   enum class Result : uint8_t {
     kNothing,

@@ -80,8 +80,8 @@ class SnapshotStore {
   // shows who made the call. The SnapshotStore uses the tokens from kFirstToken upwards.
   static constexpr DiskToken kFirstToken = 1 << 8;
   void on_disk_done(DiskToken token, DiskStatus status);
-  // Returns true if `token` belongs to one of the store's syncs, even for a snapshot that the store
-  // has since given up.
+  // Returns true if the disk call that `token` identifies is a sync made by this store. This also
+  // works if the store has since stopped writing that snapshot.
   static bool is_sync(DiskToken token);
 
  private:
@@ -161,12 +161,13 @@ class SnapshotStore {
   // The store checks a finished snapshot file by reading it back, one record at a time. This is the
   // number of records that it has read so far. Each piece of the snapshot is one record.
   uint64_t read_back_count_ = 0;
-  // The hash of the pieces that the store has read back so far.
+  // After writing a snapshot file, the store reads it again to verify it. This is the hash of the
+  // data read so far. In the end, it must equal the hash of the data that was written.
   uint64_t read_back_hash_ = 0;
 
-  // If the store gives up writing a snapshot, a disk call may still be using its buffer. The buffer
-  // is kept alive here until that call completes. The key is the number of the attempt to write the
-  // snapshot (generation_).
+  // The store numbers its attempts to write a snapshot. Suppose that it cancels attempt 5 while a
+  // disk call is still using that attempt's buffer. The buffer must not be freed yet, so it is kept
+  // in retired_[5] until the call completes.
   std::map<uint64_t, std::unique_ptr<std::string>> retired_;
 
   // The reads that are in progress. The disk writes the data of each read into Read::bytes, so the

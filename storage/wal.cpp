@@ -108,8 +108,9 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   Part part;
   part.begin = buffer_.size();
   const LogPosition proven = end_;
-  // A batch always counts as fitting into an empty segment, because a new segment would have no
-  // more room. The file then grows to hold the batch.
+  // A batch can be larger than a whole segment file. Starting a new file would not help then. So if
+  // the current file contains only its header, we write the batch there whatever its size, and the
+  // file gets longer than usual.
   const bool fits = end_.offset + kBatchRecordBytes + body_bytes + reserved <= capacity_ ||
                     (capacity_ > 0 && end_.offset == kSegmentRecordBytes);
   if (!fits) encode_segment_header();
@@ -151,9 +152,9 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
 // Decides whether the log must be emptied before `write` is stored, because a snapshot has replaced
 // the log. If so, returns the entry after which the new log begins. Otherwise, returns nullopt.
 std::optional<EntryMark> Wal::reset_of(const StorageWrite& write) {
-  // A snapshot replaces the whole log in two cases: it has just arrived from the leader
-  // (write.reset), or the node found at startup that its log does not contain the snapshot's last
-  // entry (reset_owed_).
+  // The log is replaced by a snapshot in two cases:
+  // - write.reset: the leader has just sent us the snapshot.
+  // - reset_owed_: at startup, the log turned out to be behind the snapshot or to conflict with it.
   const std::optional<EntryMark> reset = write.reset ? write.reset : reset_owed_;
   reset_owed_.reset();
   return reset;

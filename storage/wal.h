@@ -50,10 +50,9 @@ struct WalConfig {
   // The largest size of a batch. A batch is the data that the node writes to its log and then syncs
   // in one go. If there is more data to write, it is divided into several batches.
   uint64_t batch_bytes_max = uint64_t{4} << 20;
-  // The highest batch number that the node is known to have written, according to a peer or to the
-  // file NODE. 0 if unknown.
-  //
-  // Recovery treats the log as damaged if it ends before this batch, as an old backup would.
+  // Writes to the log (batches) are numbered. This is the highest number that the node is known to
+  // have written, or 0 if unknown. If the log ends earlier, it has lost data, and recovery treats
+  // it as damaged. The value comes from a peer or from the file NODE in the data directory.
   uint64_t known_batch = 0;
 };
 
@@ -156,14 +155,15 @@ class Wal final : public Storage, private DiskClient {
   HardState hard_state_;
   uint64_t last_batch_ = 0;  // the number of the newest batch
   EntryMark last_;           // the newest entry
-  // Normally empty. Holds the snapshot's last entry if recovery did not find that entry in the log.
-  // The snapshot then replaces the log, so the next write must discard the log and begin a new one
-  // right after the snapshot.
+  // If set, the next write must discard the log and start a new one after this entry, which is the
+  // snapshot's last. It is set only if the log turns out at startup to be behind the snapshot, or
+  // to conflict with it.
   std::optional<EntryMark> reset_owed_;
   // The position of the next batch.
   LogPosition end_;
-  // The size in bytes of the segment file that is being appended to. It is 0 if the next batch must
-  // begin a new file, because there is none yet or the last one ends in a torn write.
+  // The total size in bytes of the log file that we are appending to. 0 if there is no file that we
+  // can append to, so the next write must start a new one. This happens when the log is new, or
+  // when a crash interrupted the last write.
   uint64_t capacity_ = 0;
   // The number of the newest batch that is durable.
   uint64_t durable_batch_ = 0;

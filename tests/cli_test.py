@@ -36,8 +36,8 @@ TALLYSIM = str(BIN / "tallysim")
 
 OK, VIOLATION, USAGE, ENVIRONMENT, UNDECIDED = range(5)
 
-# Options that make a run small, so that it takes about 20 ms. When tallysim prints the command for
-# repeating a run, some tests also check that these options appear in it.
+# Options that keep a simulated run short (about 20 ms). A test also expects to see exactly these
+# options in the replay command that tallysim prints.
 SMALL = ["--set", "workload.names=3"]
 # Limits a run to 1000 events, which is too few for any run to finish. So the simulator reports
 # every run as a violation of the kind `hang`.
@@ -191,9 +191,9 @@ class CliTest(unittest.TestCase):
         self.expect_usage(Ran("sweep", "--seeds", "1..2", *both), "heartbeat_ms")
 
     def test_options_that_fit_some_seeds_only(self):
-        # Some seeds cannot be simulated, because their election timeout is too short for a
-        # heartbeat interval of 60 ms. `tallysim sweep` must list them as "undecided", and not skip
-        # them silently.
+        # Each seed picks its own random election timeout. If that timeout is too short for a 60 ms
+        # heartbeat, the seed cannot be simulated. `tallysim sweep` must report such seeds as
+        # "undecided", and not skip them silently.
         for first in range(1, 40):
             ran = Ran("sweep", "--seeds", f"{first}..{first + 5}", "--json", "--set",
                       "raft.heartbeat_ms=60", *SMALL)
@@ -554,9 +554,9 @@ class CliTest(unittest.TestCase):
             return ran.stdout
 
         told = replay("a.capsule", text)
-        # The run was recorded by the normal simulator, but replayed by `disturbed`. In that
-        # simulator, event 1500 happens one nanosecond later (see tests/sim/one-byte.patch). The
-        # output must name this event as the first difference.
+        # We replayed the run with a patched simulator that delays event 1500 by one nanosecond (see
+        # tests/sim/one-byte.patch). The output must name this event as the first one that differs
+        # from the recording.
         self.assertIn("from event 1500 on", told)
         before, today = re.search(r"  event 1499, in both: at (\d+) ns: .*\n"
                                   r"  event 1500, today:   at (\d+) ns: ", told).groups()
@@ -603,8 +603,9 @@ class CliTest(unittest.TestCase):
         ran = Ran("diverge", a, self.write("b.capsule", without_marks(text)))
         self.assertEqual(ran.code, VIOLATION)
         self.assertIn("is one of 257..320", ran.out)
-        # The capsule file stores a hash of each event: 64 hashes per `marks` line, with four
-        # hexadecimal digits each. Change one hash. `diverge` must then name exactly that event.
+        # The recording of a run has a hash for each event (four hex digits each, 64 per `marks`
+        # line). Change one hash in a copy. `tallysim diverge`, which compares two recordings, must
+        # then name exactly that event.
         marks = re.findall(r'^marks: "(.*)"', text, re.M)
         other = marks[4][:40] + ("ffff" if marks[4][40:44] == "0000" else "0000") + marks[4][44:]
         ran = Ran("diverge", a, self.write("b.capsule", text.replace(marks[4], other)))
@@ -621,9 +622,9 @@ class CliTest(unittest.TestCase):
         changed = self.capsule().replace("heartbeat_ms: 5", "heartbeat_ms: 6")
         other = self.write("b.capsule", changed)
         ran = Ran("diverge", a, other)
-        # b.capsule is a copy of a.capsule in which the heartbeat interval was edited. The run was
-        # not repeated, so both files list the same events, and `diverge` finds none that differs.
-        # It must still warn that the files have different settings.
+        # We edited only the heartbeat setting in the second file, and left its recorded events as
+        # they were. So `tallysim diverge`, which compares the two files, finds no event that
+        # differs. It must still warn that the settings differ.
         self.assertEqual(ran.code, OK)
         self.assertIn("not the same run:", ran.out)
         self.assertIn("heartbeat_ms: 6", ran.out)
@@ -662,8 +663,9 @@ class CliTest(unittest.TestCase):
             self.assertEqual([part("auto", **task) for task in tasks], thirds, tasks)
         self.assertEqual([part("auto/3", **task) for task in slurm(1, 3)], thirds)
         self.assertEqual(part("auto/3", JOB_COMPLETION_INDEX="1"), thirds[1])
-        # If a user resubmits only task 3 of 3, the new Slurm job has just one task, whose id is
-        # still 3. With "auto/3", this task must run the same seeds as before.
+        # "auto/3" splits the seeds into three parts, and picks one by the task id from the Slurm
+        # job scheduler. If a user reruns only task 3, it must get the third part again, although it
+        # is now the job's only task.
         self.assertEqual(part("auto/3", **slurm(3, 3)[0]), thirds[2])
 
         def refused(shard, *named, **environment):

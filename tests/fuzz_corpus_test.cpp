@@ -46,8 +46,9 @@ int run_corpus(const std::string& what, int (*fuzz)(const uint8_t*, size_t)) {
   return count;
 }
 
-// The stored inputs for damaged data directories are not in this list. recovery_fuzz_test.cpp runs
-// them, along with random variations.
+// Each test below replays the saved inputs of one fuzzer. The fuzzer for damaged data directories
+// is missing here, because recovery_fuzz_test.cpp runs its inputs, along with random variations of
+// them.
 TEST(FuzzCorpus, Frames) { EXPECT_GE(run_corpus("frame", fuzz_frame), 5); }
 TEST(FuzzCorpus, ConfigurationFiles) { EXPECT_GE(run_corpus("config", fuzz_config), 2); }
 TEST(FuzzCorpus, RedisCommands) { EXPECT_GE(run_corpus("resp", fuzz_resp), 5); }

@@ -385,15 +385,18 @@ def self_test():
     for path, text in GOOD:
         for finding in findings_of(path, text):
             failures.append(f"{path}: {text!r}: wanted nothing, got {finding}")
-    # Some violations show only when a file is read together with its headers.
+    # Some of our coding rules can only be checked by reading a file together with the headers that
+    # it includes. Test these rules on a small, temporary source tree.
     with tempfile.TemporaryDirectory() as directory:
         core = pathlib.Path(directory) / "core"
         (core / "raft").mkdir(parents=True)
         (core / "wire").mkdir()
-        # Code must not iterate over an unordered container, but `m_` in raft.h is one.
+        # Write a test file that loops over `m_`, which its header declares as an unordered_set. Our
+        # coding rules forbid loops over unordered containers, so the script must report this loop.
         (core / "raft" / "raft.cpp").write_text(
             '#include "core/raft/raft.h"\nint f() { for (int x : m_) g(x); }')
-        # Raft code must not include protobuf, but raft.h does so through codec.h.
+        # This sample deliberately breaks the rule that Raft code must not include protobuf. It
+        # includes protobuf indirectly, through codec.h.
         (core / "raft" / "raft.h").write_text(
             '#pragma once\n#include "core/wire/codec.h"\nstd::unordered_set<int> m_;')
         (core / "wire" / "codec.h").write_text('#pragma once\n#include "core/wire/wire.pb.h"')

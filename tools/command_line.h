@@ -10,13 +10,11 @@
 
 namespace tally::tools {
 
-// Parses the command line into the options of `app`. Negative numbers such as -5 count as
-// arguments, not flags, so that `tallyctl inc hits -5` works.
+// Parses the command line into the options of `app`. Returns nullopt if the program should
+// continue. Otherwise, returns the exit code: 0 after --help or --version, or `exit_usage` after
+// printing a usage error to stderr. A negative number such as -5 is treated as an argument, not as
+// a flag.
 // REQUIRES: `app` has a name.
-//
-// Returns nullopt if the program should continue, and otherwise its exit code:
-// - 0 after --help or --version.
-// - `exit_usage` after printing an error about the command line to stderr.
 std::optional<int> parse_command_line(CLI::App& app, int argc, char** argv, int exit_usage);
 
 // Returns the name of the program: argv[0] without its directory.

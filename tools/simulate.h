@@ -22,9 +22,9 @@ namespace tally {
 int simulate(int argc, char** argv, const StateMachine& machine,
              const sim::SimpleWorkload& workload);
 
-// Runs the simulator with Tally's built-in state machine, the counters, and returns the exit code.
-// The program tallysim only calls this function. It offers one extra subcommand, `check`, which
-// finds out whether the recorded answers of a counter service were correct.
+// The main function of the program tallysim: simulates Tally's built-in counters, and returns the
+// exit code. Besides the usual subcommands, it offers `check`, which reads a recording of requests
+// to a counter service and says whether the answers were correct.
 int simulate(int argc, char** argv);
 
 // Runs the simulator's command line for a replicated system other than Tally, and returns the exit

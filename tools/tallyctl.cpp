@@ -208,8 +208,8 @@ int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done&
   } else if (answer.error == CounterAnswer::Error::kOverflow) {
     why = "the new value would not fit into 64 bits";
   }
-  // A retry with the same idempotency key gets the same refusal, even if the counter has changed.
-  // So if the user has chosen the key, suggest a new one.
+  // The cluster remembers that it refused the increment with this idempotency key, and will refuse
+  // every retry with the same key. So if the user chose the key, tell them to use a new one.
   if (reason == Reason::kRefused && inc != nullptr && !inc->key.starts_with(kOwnKeyPrefix)) {
     why +=
         ". This is the answer to the first increment with this key. It stays the same, even if the "
@@ -227,8 +227,9 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
   const bool applied = done.outcome == Outcome::kOk;
   // True if the cluster does not know the key.
   const bool absent = done.reason == Reason::kNeverApplied;
-  // If the cluster does not know the idempotency key, either the increment was never applied, or
-  // the key has expired. Only for keys that tallyctl generated has the caller ruled out expiry.
+  // An unknown key does not prove that the increment was never applied, because the cluster forgets
+  // old keys. We can be sure only if tallyctl generated the key: such a key contains its creation
+  // time, and the caller has checked that it is recent.
   const bool never = absent && key.starts_with(kOwnKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;
@@ -740,8 +741,9 @@ int run(int argc, char** argv) {
     // The node chosen with --node may be a follower. Before it answers a read, a follower must ask
     // the leader what has been committed. --no-forward would forbid that, so ignore the flag.
     flags.forward = true;
-    // If has_peers is false and no node answers, tallyctl says that the user has forgotten --peers.
-    // That would be misleading here, because tallyctl contacts only the node chosen with --node.
+    // When no node answers, tallyctl normally suggests adding --peers. But with --node it tries
+    // only one node, and that node may simply be down. So pretend that --peers was given, which
+    // suppresses the suggestion.
     flags.has_peers = true;
     flags.finds_members = false;
   }

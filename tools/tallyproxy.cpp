@@ -251,9 +251,9 @@ class Proxy {
         if (pipe->link().mode == Mode::kCut) pipe->abort();
         pipe->settle(now);
         deadline = std::min(deadline, pipe->deadline());
-        // If the target node has died, stop listening on its behalf, so that new connections are
-        // refused. Do this before closing the broken connection. The other side reconnects as soon
-        // as the connection closes, and that attempt must already be refused.
+        // If the node behind the proxy has died, close the proxy's listening port, so that new
+        // connections are refused. Do this before closing the broken connection, because whoever
+        // opened that connection will reconnect at once, and must be refused.
         Link& link = pipe->link();
         const bool may_refuse = pipe->broken() && pipe->lost_target() && link.mode == Mode::kPass;
         if (may_refuse && link.listener != nullptr && refuses(link.target)) link.listener.reset();
@@ -262,9 +262,10 @@ class Proxy {
         // Skip ports that are still open. The proxy closes a port while its target node is down,
         // and this loop reopens such ports.
         if (link.listener != nullptr) continue;
-        // Reopen the port if the target is back, or if the current mode forwards no data to the
-        // target anyway. If another program is using the port, listen() fails, and the next check
-        // tries again.
+        // Start listening again once the node behind the proxy (link.target) is back. Also do so if
+        // the link is set to block traffic, because it then accepts connections whether or not the
+        // node is up. If another program has taken the port, listen() fails, and we try again
+        // later.
         if (now >= probe_at_ && (link.mode != Mode::kPass || !refuses(link.target))) listen(link);
         deadline = std::min(deadline, now + kProbeInterval);
       }

@@ -93,15 +93,15 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
     case Outcome::kUnknown:
     case Outcome::kNotApplied:
       if (refuses_one_copy(response.reason)) {
-        // A follower has forwarded the request, and the network may have delivered it twice. The
-        // leader may have applied one copy and refused the other. So treat the answer as a refusal,
-        // but remember that the command may have been applied.
+        // This refusal does not prove that the command was never applied. For example, a follower
+        // forwards the command, and the network delivers it twice. The leader applies the first
+        // copy, then the session expires, and the leader refuses the second copy.
         request.maybe_applied = true;
         on_rejection(now, request, response);
         break;
       }
-      // Ignore a late failure response to an attempt that the client no longer waits for. The
-      // client noted whether that attempt may have been applied when it stopped waiting.
+      // Ignore a failure that belongs to an old attempt. The client has given up on that attempt,
+      // and has already recorded whether it may have been applied.
       if (!newest) return;
       if (!request.operation) table_full_ = false;
       if (response.outcome == Outcome::kUnknown) request.maybe_applied = true;
@@ -133,18 +133,18 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
 // Returns true if the client should give up the request instead of repeating it. `response` is the
 // answer to the newest attempt, with the outcome kNotApplied or kUnknown.
 bool Client::is_last_attempt(const Request& request, const ClientResponse& response) const {
-  // Never retry if the command was executed, but its reply was too long to send: it would be too
-  // long again. The node reports this case as kUnknown with kBadRequest.
+  // This combination means that the command was executed, but its reply was too long to send. Do
+  // not retry, because the reply would be too long again.
   if (response.outcome == Outcome::kUnknown && response.reason == Reason::kBadRequest) return true;
   const bool keys_full = response.reason == Reason::kKeysFull;
-  // No attempt was applied, so a retry is safe. Still, do not retry if retries are turned off, or
-  // if the cluster's table of idempotency keys is full, which can last for days.
+  // The command was certainly not applied. Give up only if retries are turned off, or if the
+  // cluster has no room for another idempotency key. Waiting for room could take days.
   if (!request.maybe_applied) return !config_.retry || keys_full;
-  // The command may have been applied, so keep retrying. But stop if the cluster has no room for
-  // its idempotency key: the key is then not stored, so the command was never applied.
-  //
-  // Trust this refusal only if it has a log index. Otherwise, it comes from a follower, whose table
-  // of keys may be out of date.
+  // We do not know whether an earlier attempt was applied, so retry until we find out. A "keys
+  // full" answer settles the question: if the command had been applied, its idempotency key would
+  // already be stored and would need no room.
+  // Only an answer with a log index counts. One without comes from a follower, whose keys may be
+  // out of date.
   return keys_full && response.index != LogIndex(0);
 }
 
@@ -373,8 +373,9 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
   if (request.sequence == first_outstanding_) first_outstanding_ = 0;
   const bool answered = outcome == Outcome::kOk || outcome == Outcome::kRejected;
   if (answered && (!request.operation || request.sequence != 0)) {
-    // The client must close an idle session before the nodes let it expire. To be safe, count the
-    // idle time from the first attempt, because the nodes cannot have started counting earlier.
+    // Record when the session was last used, so that the client can close it before it expires on
+    // the nodes. Use the time when this request was first sent, because the nodes cannot have seen
+    // the request any earlier.
     session_used_at_ = std::max(session_used_at_, *request.first_sent_at);
   }
   if (!request.operation) {
@@ -416,8 +417,8 @@ bool Client::is_write(const Request& request) {
   return request.operation && !std::holds_alternative<Query>(*request.operation);
 }
 
-// Returns true for a command that has neither a session nor an idempotency key from the caller. The
-// Client sends it in its own session, so that it is not executed twice.
+// Returns true if the request is a command for which the caller gave no session and no idempotency
+// key. The Client must then supply a session, so that a retry does not execute the command twice.
 bool Client::needs_session(const Request& request) {
   const auto* execute = request.operation ? std::get_if<Execute>(&*request.operation) : nullptr;
   return execute != nullptr && std::holds_alternative<std::monostate>(execute->identity);

@@ -116,8 +116,9 @@ class Client {
   };
   // Reads from the state machine, and changes nothing.
   using Query = QueryRequest;
-  // Opens a session in which the caller numbers the commands itself (see Execute::Numbered). The
-  // session's id consists of `secret` and the log index in the answer (Done::index).
+  // Opens a session for a caller that wants to number its commands itself (see Execute::Numbered).
+  // To use the session, the caller needs two things: the session's number, which is returned in
+  // Done::index, and `secret`, which acts as the password.
   struct OpenSession {
     // Take this from the system's random source, so that nobody else can guess the session's id.
     Bits128 secret;
@@ -190,8 +191,9 @@ class Client {
   // Returns when wake() must be called next, or kNever. This is slow if there are many open
   // requests, because the function looks at each of them.
   Time deadline() const;
-  // A faster version of deadline(), for programs with many clients. The result is never too late.
-  // It may be too early, but an early wake() does no harm.
+  // Returns the time at which the caller should next call wake() to handle retries and timeouts.
+  // Unlike deadline(), this is fast, but the time may be earlier than necessary. Calling wake()
+  // early does no harm.
   Time due() const { return due_; }
   // Returns true if another command can be started now.
   bool has_room() const {

@@ -60,8 +60,9 @@ uint64_t Counters::added_record_count(std::string_view command, uint64_t enough)
   // Each operation takes at least this many bytes, and creates at most one counter. So the
   // command's size gives an upper bound on the number of new counters.
   constexpr size_t kOperationBytesMin = 4;
-  // An exact count is slow. The caller only checks that at most `enough` counters are added, so an
-  // overestimate from the command's size will do if it is within that limit.
+  // The caller only wants to know whether the command creates more than `enough` new counters. If
+  // the command is too short to create that many, skip the slow exact count, and return the most
+  // that it could create.
   if (command.size() / kOperationBytesMin <= enough) return command.size() / kOperationBytesMin;
   uint64_t count = 0;
   Increment increment;
@@ -82,7 +83,9 @@ bool Counters::apply(LogTime /*time*/, std::string_view command, std::string& re
     if (answer.error != CounterAnswer::Error::kNone) ++failed_count;
     append_answer(answer, reply);
   }
-  // With several increments, some may have succeeded, so the command as a whole never fails.
+  // Report failure only if the command has a single increment and that increment failed. Returning
+  // false promises that nothing has changed, but in a longer command, other increments may have
+  // succeeded.
   return count != 1 || failed_count == 0;
 }
 

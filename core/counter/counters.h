@@ -34,11 +34,10 @@ class Counters final : public StateMachine {
   std::string command_error(std::string_view command) const override;
   uint64_t record_count() const override { return counters_.size(); }
   uint64_t added_record_count(std::string_view command, uint64_t enough) const override;
-  // Executes the command's increments in order. A failed increment changes nothing, and does not
-  // stop the others.
-  //
-  // Returns false only if there is just one increment and it fails, so check each answer in
-  // `reply`.
+  // Executes the command's increments in order, and appends one answer for each to `reply`. A
+  // failed increment changes nothing, and the others still run.
+  // For a single increment, returns whether it succeeded. For several, always returns true, so
+  // check the answers.
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
   bool read(std::string_view query, std::string& reply) const override;
   // Returns a hash of all counters. This is fast, because every change of a counter updates the

@@ -17,8 +17,8 @@ namespace {
 constexpr uint64_t kHasLower = 1;
 constexpr uint64_t kHasUpper = 2;
 constexpr uint64_t kWantsNameHash = 4;
-// An encoded answer begins with a number that contains the error code (CounterAnswer::Error). This
-// bit is set in that number if the answer also contains the hash of the counter's name.
+// A flag that says that an encoded answer includes the hash of the counter's name. The flag is ORed
+// into the error code at the start of the answer.
 constexpr uint64_t kHasNameHash = 4;
 
 constexpr size_t kWordBytes = 8;

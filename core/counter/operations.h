@@ -27,9 +27,8 @@ struct Increment {
   // The increment is refused if the new value would be below `lower` or above `upper`.
   std::optional<int64_t> lower = {};
   std::optional<int64_t> upper = {};
-  // If true, the answer includes a hash of the counter's name. A client that later looks up the
-  // stored answer by its sequence number can then detect that it got another counter's answer by
-  // mistake.
+  // If true, the answer includes a hash of the counter's name. A client that later looks up this
+  // answer can use the hash to check that it is about the right counter.
   bool wants_name_hash = false;
 };
 
@@ -111,10 +110,9 @@ void append_counter(const ListedCounter& counter, std::string& reply);
 // `query` is of a different kind.
 bool read_list_query(std::string_view query, std::string_view& prefix, std::string_view& after);
 
-// Removes the first operation from `command`, and decodes it into `increment`. Returns false if the
-// bytes are not an operation.
-//
-// increment.name points into the bytes of `command`, and may be an invalid name.
+// Decodes the first increment in `command` into `increment`, and advances `command` past it.
+// Returns false if the bytes are malformed.
+// increment.name points into the command's bytes, and is not checked for validity.
 bool take_operation(std::string_view& command, Increment& increment);
 
 }  // namespace tally

@@ -37,8 +37,9 @@ void LogWriter::persist(Output& output, Time now) {
   }
   if (!output.persist.empty()) owed_.merge(output.persist);
   owed_number_ = output.persist_number;
-  // Only one write may run at a time. With no data to write, wait until seal_due_at(). Then make an
-  // empty write, which proves after a restart that the previous write was completed.
+  // Do not start a write while another is running, or if there is nothing to write. The exception
+  // is a "seal": after the log has been idle for a while, we add an empty write to mark the
+  // previous write as complete (see seal_due_at()).
   if (is_writing() || (owed_.empty() && now < seal_due_at())) return;
   const Log& log = node_.raft->log();
   write_.hard_state.reset();
@@ -59,11 +60,10 @@ void LogWriter::persist(Output& output, Time now) {
   node_.storage.write(write_);
 }
 
-// Why seals are needed: suppose that a node restarts and finds its last entries corrupt. Either a
-// crash interrupted their write, which is harmless, or the disk damaged durable data.
-//
-// A write begins only after the previous one is durable, so any later write proves that the disk is
-// at fault. A busy log soon gets such a write. An idle log needs a seal.
+// Returns the time at which to "seal" an idle log: to add an empty write that marks the previous
+// write as complete. (In a busy log, the next write does this.)
+// Without this mark, a restarted node that finds its last entries corrupt could not tell a harmless
+// interrupted write from disk damage.
 Time LogWriter::seal_due_at() const {
   if (!seal_owed_ || is_writing() || node_.storage.is_full()) return kNever;
   return idle_since_ + node_.config.raft.election_timeout_min;

@@ -37,8 +37,8 @@ class LogWriter {
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_number() const { return durable_number_; }
-  // The node "seals" an idle log with an empty write, which proves after a restart that the
-  // previous write was completed. Returns when persist() must be called to do this, or kNever.
+  // Returns the time at which persist() must be called to "seal" the idle log, or kNever. A seal is
+  // an empty write that marks the previous write as complete, for recovery after a crash.
   Time seal_due_at() const;
 
  private:
@@ -66,8 +66,8 @@ class LogWriter {
   // The content of the next write: everything that Raft has asked this node to make durable since
   // the last write began.
   Output::Persist owed_;
-  // Raft numbers its write requests 1, 2, 3 and so on (see Output::persist_number). This is the
-  // highest number so far. That request may still be waiting to be written (it is then "owed").
+  // The number of the latest write request from Raft, which may not have been written yet. Raft
+  // numbers these requests 1, 2, 3 and so on (see Output::persist_number).
   uint64_t owed_number_ = 0;
   // Raft's write requests up to and including this number have been passed to the storage. Their
   // data may not be on disk yet (see durable_number_).
@@ -75,9 +75,8 @@ class LogWriter {
   // Raft numbers its write requests. All requests up to and including this number are on disk.
   uint64_t durable_number_ = 0;
   std::deque<SendAfter> send_after_;
-  // True if no other write has followed the last write of data. If the log stays idle, the node
-  // adds an empty write (a "seal"), which proves after a restart that the data was completely
-  // written.
+  // True if the log still needs a "seal": an empty write that marks the previous write as complete,
+  // for recovery after a crash. The node writes the seal if the log stays idle.
   bool seal_owed_ = false;
   // The time at which the last write became durable. The log has been idle since then.
   Time idle_since_;

@@ -184,8 +184,8 @@ bool Node::can_apply_entries(const Envelope& envelope) {
   if (append == nullptr) return true;
   for (const Entry& entry : append->entries) {
     if (parts_.state.entry_error(entry).empty()) continue;
-    // This node cannot apply the entry, so drop the whole message. If the entry were committed, the
-    // nodes could neither apply it nor skip it, and would all have to stop.
+    // Drop the whole message, to keep this invalid entry out of the log. A committed entry cannot
+    // be skipped, so one that cannot be applied would stop every node.
     parts_.note(NoteKind::impossible_entry, node_of(envelope.from), entry.index.value());
     return false;
   }

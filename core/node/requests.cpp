@@ -13,8 +13,9 @@ namespace {
 // bytes together, the entry is full, and the next command begins a new one.
 constexpr size_t kEntryBytes = 16 << 10;
 
-// After this many election timeouts without a read, a node checks on its own that it is up to date
-// (see ask_for_read_index()). Frequent checks keep the age that it reports for stale reads low.
+// A node that has lost its leader can tell clients: "my data was up to date N seconds ago". To keep
+// N small, a node that gets no reads checks that it is up to date at this interval, measured in
+// election timeouts (see ask_for_read_index()).
 constexpr int kUpToDateTimeouts = 10;
 
 // After this many election timeouts without a leader, a node refuses requests with the reason
@@ -22,8 +23,8 @@ constexpr int kUpToDateTimeouts = 10;
 // are down.
 constexpr int kElectionTimeouts = 5;
 
-// Returns the range of the requests in `waiting` that have the id `context`. Requests that were
-// passed to Raft together share one id. The range is empty if they were already answered.
+// Returns the range of all requests in `waiting` whose `context` field has the given value. There
+// may be several, or none if they were already answered.
 // REQUIRES: `waiting` is sorted by context.
 template <class Waiting>
 auto find_context(std::deque<Waiting>& waiting, uint64_t context) {
@@ -61,9 +62,9 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       return;
     }
   }
-  // If the table of idempotency keys is full, a follower refuses the request instead of forwarding
-  // it. The leader's refusal would leave the client unsure, because the network may duplicate a
-  // forwarded request, and the other copy may be applied.
+  // If there is no room for another idempotency key, a follower refuses the request itself, so that
+  // the client gets a definite "not applied". After forwarding, it could only say "unknown": the
+  // network may duplicate the request, and the leader may refuse one copy but apply the other.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
@@ -116,8 +117,8 @@ std::string Requests::command_error(std::string_view command) const {
 // Returns how many more records, such as counters, the state machine may create. On a follower,
 // this is only an estimate, because its state may be out of date.
 uint64_t Requests::room_for_records() const {
-  // Also count the records that accepted commands may still create. Otherwise, many writes that
-  // arrive together could exceed the limit.
+  // Count the existing records, plus those that commands in progress may add. Otherwise, many
+  // commands that arrive at once could each pass the check, and together exceed the limit.
   const uint64_t used = node_.state.machine().record_count() + awaited_record_count_;
   return node_.config.record_count_max - std::min(node_.config.record_count_max, used);
 }
@@ -126,8 +127,9 @@ uint64_t Requests::room_for_records() const {
 bool Requests::answer_follower(Endpoint from, const ClientRequest& request) {
   const auto* question = std::get_if<ReadIndexRequest>(&request.operation);
   if (question == nullptr || is_client(from)) return false;
-  // Normally, a quorum must first confirm that this node still leads. But the request shows that
-  // the follower still accepts this leader, and in a group of three, the two are a quorum.
+  // Before a leader allows a read, a quorum must confirm that it is still the leader. The
+  // follower's message counts as one confirmation. In a group of three, this follower and the
+  // leader are already a quorum, so there is no need to ask anyone else.
   const LogIndex index = node_.raft->read_index_for(node_of(from), question->term);
   if (index == LogIndex(0)) return false;
   answer(from, request.request_id, {.index = index});
@@ -159,7 +161,8 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
   ask_at_ = node_.now + kUpToDateTimeouts * node_.config.raft.election_timeout_min;
 }
 
-// One request for a read index serves all reads that have arrived since the last call.
+// Asks the leader how far this node must apply the log before it may answer the new reads (the
+// "read index"). One request covers all reads that have arrived since the last call.
 void Requests::ask_for_read_index() {
   const Raft& raft = *node_.raft;
   if (node_.now >= ask_at_ && raft.leader() != kNoNode) {
@@ -174,14 +177,15 @@ void Requests::ask_for_read_index() {
     node_.inputs.emplace_back(ReadRequest{context});
     return;
   }
-  // Decide whether this node can promise that it has not voted in a later term. It cannot if its
-  // term is not on disk yet, or if damage to its log may have erased a vote.
+  // The follower normally sends its term along, to confirm that it still accepts the leader. It
+  // must not do so if the term is not on disk yet, or if its log is damaged, because it may then
+  // have forgotten a vote for a newer leader.
   const bool promises = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest question;
   question.request_id = context;
   question.forwarded = true;
-  // By sending its term, this follower promises that it has not voted in a later term. This helps
-  // the leader to confirm that it still leads. Term 0 promises nothing.
+  // Send our term to tell the leader: "I have not voted for a newer leader". If a quorum says so,
+  // the leader knows that it has not been replaced. If we cannot promise this, send 0 instead.
   question.operation = ReadIndexRequest{promises ? raft.term() : Term(0)};
   node_.send(endpoint_of(raft.leader()), std::move(question));
 }
@@ -237,9 +241,9 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   }
   ClientResponse relayed = response;
   relayed.request_id = forward->request_id;
-  // The network may have delivered the forwarded request twice, and the leader may have executed
-  // one copy but refused the other. If this refusal could be such a case, tell the client that the
-  // outcome is unknown.
+  // Some refusals do not prove that the command was never executed: the network may have delivered
+  // the forwarded request twice, and the leader may have refused only one copy. For these refusals,
+  // tell the client that the outcome is unknown.
   const bool of_this_copy =
       relayed.outcome == Outcome::kNotApplied ||
       (relayed.outcome == Outcome::kRejected && refuses_one_copy(relayed.reason));
@@ -256,9 +260,9 @@ void Requests::on_read_index(const ClientResponse& response) {
     node_.note(NoteKind::forward_answer_late);
     return;
   }
-  // Use the leader's answer also for earlier reads that still wait for a read index, for example
-  // because their own answer was lost. This is safe, because the leader chose this index after
-  // those reads arrived.
+  // Older reads may still be waiting, for example because the leader's answer to them was lost. Use
+  // this answer for them too. It is recent enough, because the leader produced it after those reads
+  // arrived.
   const auto first_waiting = first_without_index();
   if (response.outcome != Outcome::kOk) {
     fail_reads(first_waiting, end, response.reason, response.error_msg);
@@ -290,8 +294,8 @@ void Requests::give_up_old_leader() {
   leaderless_since_ = leader == kNoNode ? std::min(leaderless_since_, node_.now) : kNever;
   if (leader == leader_) return;
   fail_reads(first_without_index(), reads_.end(), Reason::kLeadershipLost);
-  // Keep the forwarded commands until a new leader is known. Until then, the old leader may still
-  // report whether they were applied.
+  // If no new leader is known yet, keep waiting for answers to the commands that we forwarded to
+  // the old leader, because it may still reply. Once there is a new leader, we give up on them.
   if (leader == kNoNode) return;
   const NodeId old_leader = std::exchange(leader_, leader);
   if (forwards_.empty()) return;
@@ -430,8 +434,9 @@ bool Requests::answer_stale(const WaitingRead& read) {
   return true;
 }
 
-// Gives up on the reads from `first` to `end`, because this node cannot confirm that it is up to
-// date. Clients that accept stale data get that instead of a failure.
+// Ends the reads from `first` to `end`, because this node cannot confirm that its data is up to
+// date. A client that accepts stale data gets the node's current data. The other clients get an
+// error.
 void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
                           std::deque<WaitingRead>::iterator end, Reason reason,
                           const std::string& error) {

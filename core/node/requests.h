@@ -35,8 +35,8 @@ class Requests {
   // ---- Before a Raft step
 
   // Handles a new ClientRequest: accepts it, forwards it to the leader, or refuses it.
-  // `followers_full` is true if too few voters have free disk space to commit a new command. The
-  // leader counts as one of these voters (see Raft::lacks_room()).
+  // `followers_full` is true if so many disks in the group are full that no new command can be
+  // committed (see Raft::lacks_room()).
   void admit(Envelope&& envelope, bool followers_full);
   // Proposes all commands that have arrived since the last call, together in a single log entry.
   // This saves work, because replicating an entry costs more than executing a typical command.
@@ -93,13 +93,15 @@ class Requests {
     // is one item of data, such as a counter.
     uint64_t added_record_count;
   };
-  // A dummy client address for reads that the node starts itself, only to learn that its state is
-  // up to date (see ask_for_read_index()).
+  // When no client has read for a while, the node does a dummy read to confirm that its state is
+  // still up to date (see ask_for_read_index()). Nobody waits for the answer, so the read gets this
+  // placeholder as its client address.
   static constexpr Endpoint kNobody{0};
-  // A read that waits, first for its read index, and then until the node has applied the log that
-  // far.
+  // A read that cannot be answered yet. The node must first learn the leader's commit index (the
+  // "read index"), and then apply the log up to that index.
   struct WaitingRead {
-    // The id of the request for the read index. Reads that arrive together share one request.
+    // Before it answers a read, the node asks the leader how far the log is committed. This is the
+    // id of that request. Reads that arrive together share one request.
     uint64_t context = 0;
     Endpoint client;
     uint64_t request_id = 0;
@@ -111,8 +113,8 @@ class Requests {
     // True if the leader relied on its lease for this read, instead of asking a quorum to confirm
     // that it still leads (see ClientResponse::by_lease).
     bool by_lease = false;
-    // The client's query. Empty if the sender only asks how far the log must be applied to be up to
-    // date. For example, a follower asks this before it answers reads itself.
+    // What the client wants to read. Empty if the sender, such as a follower, will read from its
+    // own copy of the state. It then only asks: "up to which index must I apply the log first?"
     std::optional<QueryRequest> query;
   };
   // A command that this node has forwarded to the leader. It has two request ids: `request_id` is
@@ -156,12 +158,10 @@ class Requests {
   uint64_t command_count_ = 0;
   uint64_t proposed_count_ = 0;
 
-  // The next unused id for a waiting request. The node attaches such an id, called `context`, to
-  // each request that it passes to Raft or sends to the leader. The result carries the same id, so
-  // the node can find the request again. The ids only increase, which keeps the queues sorted.
-  //
-  // After a restart, the ids begin at a new random value, so that late answers to old requests do
-  // not match new ones.
+  // A "context" is an id that matches an answer from Raft or from the leader to the request that
+  // waits for it. This is the next unused id. Ids count up, so the lists of waiting requests are
+  // sorted by id. After a restart, they start at a new random value, so that late answers do not
+  // match new requests.
   uint64_t next_context_;
   std::deque<WaitingWrite> writes_;
   // The writes in writes_ will create at most this many new records, such as counters. These
@@ -171,25 +171,24 @@ class Requests {
   // the last log entry that its answer must include. It then waits until this node has applied that
   // entry.
   std::deque<WaitingRead> reads_;
-  // Reads that arrive during the same Node::wake() share one request that asks the leader how far
-  // the log must be applied. This is the id of that request, or 0 if no read has arrived yet.
+  // Before it answers a read, the node must ask the leader how far the log is committed. It asks
+  // only once for all reads that arrive during one Node::wake(). This is the id of that request, or
+  // 0 if no read has arrived yet.
   uint64_t new_reads_context_ = 0;
-  // When this node will next check that it is up to date, even if no client is reading (see
-  // ask_for_read_index()).
+  // The time of the next dummy read. When no clients are reading, the node does such a read from
+  // time to time, to confirm that it has not fallen behind the leader (see ask_for_read_index()).
   Time ask_at_ = Time::min();
-  // This node's state is known to include everything that was committed before this time.
-  // Time::min() if no such time is known yet. The node uses it to tell a client how far out of date
-  // a read may be (ClientResponse::age).
+  // The last time at which this node's state was known to be up to date, or Time::min() if never.
+  // The node uses it to tell clients how old its data may be (ClientResponse::age).
   Time up_to_date_at_ = Time::min();
   std::deque<Forward> forwards_;
   // The last leader that this node has known, which may be this node itself. A follower forwards
   // commands to this leader, and accepts answers only from there.
   NodeId leader_;
-  // The time since which this node has known no leader. kNever: the node knows the leader.
+  // The time at which this node lost its leader, or kNever if it currently has one.
   Time leaderless_since_ = kNever;
-  // The highest read index that this follower has received from the leader. A read cannot be
-  // answered until the log is applied up to its read index. So the follower should apply the
-  // entries up to this index at once.
+  // Reads are waiting for this follower to apply the log up to this index. A follower may normally
+  // postpone applying entries, but must not postpone these, because that would delay the reads.
   LogIndex apply_wanted_;
 };
 

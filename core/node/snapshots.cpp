@@ -96,7 +96,8 @@ Time Snapshots::deadline(Time now) const {
 // Tells Raft and the storage how much of the log they can delete, once a new snapshot is durable.
 void Snapshots::maybe_adopt() {
   const std::optional<SnapshotId>& held = node_.storage.snapshot();
-  // If the snapshot came from the leader, wait until the state machine has caught up with it.
+  // Do nothing if there is no snapshot on disk, or if the snapshot is ahead of the state machine.
+  // The latter happens when the leader has sent us a snapshot that we have not loaded yet.
   if (!held || held->last.index > node_.state.applied_index()) return;
   if (node_.raft->snapshot() && node_.raft->snapshot()->last.index >= held->last.index) return;
   const LogIndex base = log_base_after(held->last.index);
@@ -110,7 +111,8 @@ LogIndex Snapshots::log_base_after(LogIndex last) const {
   const Log& log = node_.raft->log();
   LogIndex base = std::min(last, node_.raft->durable_index());
   if (base <= log.base_index()) return log.base_index();
-  // Keep the newest covered entries, so that a follower that is only slightly behind needs no
+  // Do not delete all the entries that the snapshot replaces. Keep the newest ones, so that a
+  // follower that is only slightly behind can catch up from the log instead of needing the whole
   // snapshot.
   uint64_t kept_bytes = 0;
   while (base > log.base_index()) {
@@ -163,9 +165,9 @@ void Snapshots::maybe_begin(Time now) {
   if (applied < held) return;
   if (again) node_.note(NoteKind::snapshot_unreadable, kNoNode, held.value());
   if (!again && applied == held) return;
-  // Do not try twice at the same index, because the content would be the same. The exceptions are:
-  // - `again`: the existing snapshot is unreadable.
-  // - `for_room`: the last attempt may have failed on the full disk, which may have more room now.
+  // Skip the snapshot if nothing was applied since the last attempt, because its content would be
+  // the same. But do take it if the existing snapshot is unreadable (`again`), or if the disk is
+  // full (`for_room`): the last attempt may have run out of space, and there may be more now.
   if (!again && !for_room && applied <= tried_at_) return;
   tried_at_ = applied;
   node_.note(NoteKind::snapshot_begun, kNoNode, applied.value());
@@ -227,8 +229,8 @@ void Snapshots::handle_pieces(Output& output) {
 void Snapshots::receive_piece(SnapshotRequest&& request) {
   // If the disk is full, ignore this piece of the snapshot. The leader will send it again.
   if (node_.storage.is_full()) return;
-  // Ignore a piece of a snapshot that covers only entries that this node has already committed.
-  // Raft checked this when the piece arrived, but may have installed a newer snapshot since then.
+  // Ignore the snapshot if this node has already committed everything in it. Raft made the same
+  // check when the request arrived, but the commit index may have grown since then.
   if (request.id.last.index <= node_.raft->commit_index()) return;
   // Ignore the piece if this node is not waiting for one: either it is still storing the previous
   // piece, or it already has them all. It asks the leader for the next piece when it is ready.

@@ -50,8 +50,9 @@ class Snapshots {
   // Call this when the state machine has applied a log entry. `data_bytes` is the size of the data
   // in the entry. When these sizes add up to snapshot_log_bytes, the node takes the next snapshot.
   void on_applied(size_t data_bytes) { applied_bytes_ += data_bytes; }
-  // Handles the pieces of snapshots that are in the output of the last Raft step. Pieces that
-  // followers need are read from the disk and sent. Pieces that the leader has sent are stored.
+  // Snapshots travel between nodes in pieces. Raft does no disk I/O itself, so it only lists in
+  // `output` which pieces to send and which have arrived. This function does the work: it reads and
+  // sends the outgoing pieces, and writes the incoming pieces to the disk.
   void handle_pieces(Output& output);
 
   // Returns when make_room() and advance() must be called again.
@@ -121,8 +122,9 @@ class Snapshots {
   NodeParts& node_;
 
   Phase phase_ = Phase::kNone;
-  // The result of the storage's last write_piece() or finish_snapshot(), until this class has
-  // handled it. True: success. False: failure. Empty: no result is waiting to be handled.
+  // The storage writes snapshots in the background. When a write finishes, its result is saved
+  // here: true for success, false for failure. advance() later acts on the result and clears this
+  // field.
   std::optional<bool> written_;
   // Reads this node's state, piece by piece, while the node takes a snapshot. Empty when there is
   // nothing left to read.
@@ -144,10 +146,9 @@ class Snapshots {
   LogIndex tried_at_;
   Time due_at_ = kNever;
 
-  // ---- A full disk
-  //
-  // True if this node has told Raft that its disk is full, and has not yet reported that there is
-  // room again.
+  // ---- The fields below deal with a full disk.
+  // This node tells Raft whenever the disk becomes full or has room again. `full_` remembers the
+  // last report: true means that the disk was full.
   bool full_ = false;
   // Used only while the disk is full: the time at which make_room() checks again whether the disk
   // has room.

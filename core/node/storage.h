@@ -49,8 +49,9 @@ struct Recovered {
   // The identity of the node to which the stored data belongs. All zero if nothing is stored
   // (kEmpty).
   Identity identity;
-  // The node's term and vote. If damage to the disk may have destroyed the newest values, the vote
-  // is kForgottenVote, and the term may be too low.
+  // The term and the vote that were read from the disk. If the disk is damaged, the latest values
+  // may be lost. In that case, the vote is set to kForgottenVote ("unknown"), and the term may be
+  // out of date.
   HardState hard_state;
   // The last entry that compaction has removed from the log. `entries` begin right after it. Its
   // index is 0 if nothing was removed yet.
@@ -76,8 +77,9 @@ struct Recovered {
 // (the term and the vote), deletes the old log if `reset` is set, and then writes `entries`.
 struct StorageWrite {
   std::optional<HardState> hard_state;
-  // Consecutive log entries, which replace all stored entries from their first index on. Even a
-  // crash during the write never leaves old entries after new ones.
+  // Consecutive log entries to write. If the first one has index N, all stored entries from N on
+  // are replaced. Even after a crash during the write, the log never has new entries followed by
+  // leftover old ones.
   std::vector<Entry> entries;
   // Set when a snapshot from the leader replaces the log. The storage deletes all entries, and
   // begins a new log after this entry, the snapshot's last.
@@ -124,9 +126,10 @@ class Storage {
 
   // ---- Snapshots. The storage writes one snapshot at a time. It can write to the log meanwhile.
 
-  // Begins a snapshot that covers the log up to `last`. An unfinished earlier snapshot is dropped,
-  // with no further call of on_snapshot_written().
-  // REQUIRES: the new snapshot covers at least as much of the log as snapshot() does.
+  // Begins a new snapshot, whose last log entry is `last`. Only one snapshot can be written at a
+  // time, so this cancels any unfinished one. on_snapshot_written() is not called for a cancelled
+  // snapshot.
+  // REQUIRES: `last` is not before the end of the newest snapshot on disk.
   virtual void begin_snapshot(const EntryMark& last) = 0;
   // write_piece() adds a piece to the snapshot. finish_snapshot() must be called after the last
   // piece. When one of these calls is complete, the storage calls
@@ -148,8 +151,9 @@ class Storage {
 
   // ---- A full disk
 
-  // Returns true if the disk has no room for more entries. The node should then write none, because
-  // the write would wait. Space is reserved for the term, the vote and a new leader's no-op entry.
+  // Returns true if the disk has no room for more log entries. The node should then stop writing
+  // entries, because such a write would not finish until space is freed. The term, the vote and a
+  // new leader's no-op entry can still be written, because space is reserved for them.
   virtual bool is_full() const = 0;
   // Checks whether the disk has room again, and continues a write that has waited for room. The
   // node must call this from time to time while is_full() is true.

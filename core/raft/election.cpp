@@ -163,10 +163,12 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
     return;
   }
   note(NoteKind::transfer_received, from);
-  // This node need not wait for any lease to end before it commits. The old leader has given up its
-  // lease, and all earlier leases have ended.
+  // A new leader normally delays its commits while an old leader may still answer reads on its own
+  // (a lease). After a handover, no delay is needed: the old leader has given up its lease, and all
+  // earlier leases have ended.
   leases_end_at_ = Time::min();
-  // Skip the pre-vote. The other nodes still hear from the leader, so they would refuse it.
+  // The leader has asked this node to take over, so start the election without a pre-vote. A
+  // pre-vote would fail, because the other nodes refuse it while they still hear from a leader.
   start_election(/*transfer=*/true);
 }
 

@@ -98,11 +98,10 @@ bool Raft::can_lead(NodeId from, Term term) {
   return false;
 }
 
-// Ignores the leader `from` for a while, so that it has to step down. Called after a message that
-// no honest leader would send.
-//
-// Such a leader may have forged entries in its log. It might never be able to commit, and would
-// then block the group.
+// Called when the leader `from` sends a message that no honest leader would send. Its log may
+// contain entries that an attacker has forged. Such a leader might never commit again, and the
+// whole group would be stuck. So this node stops answering it for a while: once the leader loses
+// its quorum, it steps down.
 void Raft::distrust(NodeId from) {
   distrusted_ = from;
   distrusted_until_ = now_ + kDistrustTimeouts * config_.election_timeout_min;
@@ -131,8 +130,8 @@ bool Raft::is_possible(const AppendRequest& request) const {
 bool Raft::can_change_members(const AppendRequest& request) const {
   const auto is_change = [](const Entry& entry) { return entry.type == EntryType::kMembers; };
   if (std::none_of(request.entries.begin(), request.entries.end(), is_change)) return true;
-  // The log index of the newest membership change that is committed. Committed changes are trusted.
-  // Only later changes must be checked, because an attacker could have made them up.
+  // The log index of the last committed membership change. Changes up to this index are trusted.
+  // Later ones are checked below, in case the request is forged.
   const LogIndex settled = members_at_.front().index;
   Members before;
   for (const MembersAt& each : members_at_) {
@@ -141,8 +140,9 @@ bool Raft::can_change_members(const AppendRequest& request) const {
   for (const Entry& entry : request.entries) {
     if (entry.type != EntryType::kMembers || entry.index <= settled) continue;
     std::optional<Members> next = Members::decode(entry.data.view());
-    // A list of members applies even before it is committed. Without this check, a forged list
-    // could exclude all honest nodes at once.
+    // Check that `next` is a legal membership change from `before`. Without this check, an attacker
+    // could send a list that throws out all honest nodes in one step. That list would take effect
+    // at once, because Raft does not wait for a member list to be committed.
     if (!next || !next->can_follow(before)) return false;
     before = *std::move(next);
   }
@@ -186,8 +186,9 @@ void Raft::leave_new_entries(NodeId from, AppendRequest& request) {
     return entry.index > log_.last_index() || log_.term_at(entry.index) != entry.term;
   };
   const auto takes_room = [&](const Entry& entry) {
-    // A no-op entry fits even on a full disk, because the storage reserves space for it. Without
-    // its no-op entry, a new leader could neither commit nor answer reads.
+    // Every new entry needs free disk space, except for a no-op entry, which goes into reserved
+    // space. The exception exists because a new leader cannot commit or answer reads until a quorum
+    // has stored its no-op entry.
     return is_new(entry) && entry.type != EntryType::kNoop;
   };
   const auto first = std::find_if(request.entries.begin(), request.entries.end(), takes_room);
@@ -252,9 +253,9 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
 // After installing the leader's snapshot, it must also wait until its old log is deleted from the
 // disk.
 bool Raft::may_acknowledge() const {
-  // Do not acknowledge a received snapshot until the log that it replaces is deleted. Otherwise, if
-  // the snapshot file were damaged, the node would restart from the old log without noticing that
-  // it had lost acknowledged entries.
+  // After installing a snapshot, acknowledge nothing until the old log is deleted from the disk.
+  // Otherwise, a restart with a damaged snapshot file would fall back to the old log. That log
+  // looks intact, so the node would not notice that acknowledged entries are missing.
   const auto is_reset = [](const Persisting& write) { return write.reset; };
   return durable_hard_state_.term == term() && !persist_owed_.reset &&
          std::none_of(persisting_.begin(), persisting_.end(), is_reset);
@@ -265,8 +266,10 @@ bool Raft::may_acknowledge() const {
 void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
   const bool may_answer = may_acknowledge();
   if (durable_index_ < verified || !may_answer) {
-    // The acknowledgement must wait for the disk. One answer will later cover all waiting requests,
-    // so remember `round` and `sent_at` of the newest one.
+    // Each reply echoes the request's heartbeat number (`round`) and send time (`sent_at`), so that
+    // the leader knows which request it answers. We cannot reply until the disk write is done, and
+    // more requests may arrive meanwhile. They all get a single reply, so keep only the newest
+    // values.
     owed_round_ = acknowledge_owed_ ? std::max(owed_round_, request.round) : request.round;
     owed_sent_at_ = acknowledge_owed_ ? std::max(owed_sent_at_, request.sent_at) : request.sent_at;
     // Remember to send the acknowledgement after the disk write. A new term clears this flag, so a
@@ -296,11 +299,14 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
                             .priority = priority()});
 }
 
-// If this node is repairing its damaged log, records how far the leader says that the log must be
-// restored.
+// After disk damage, a node repairs its log by copying entries from the leader. The leader's
+// `request` says when the repair is complete, for example "once you have everything up to index
+// 100". This function remembers that index. It does nothing if no repair is under way.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
-  // A log can be damaged more than once, so each repair has an id. Ignore a delayed request for an
-  // earlier repair: its repair_index would not cover the entries that were committed since then.
+  // The leader tells us to restore our damaged log up to `repair_index`. A log can be damaged more
+  // than once, so check that the request has the id of the current repair. A late request from an
+  // earlier repair might say "up to 100" when 200 entries are committed by now, and we would stop
+  // too early.
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
     note(NoteKind::repair_index_known, from, request.repair_index.value());

@@ -14,8 +14,9 @@ namespace {
 // The shortest pause between two attempts to hand leadership over to a node with a higher priority,
 // in election timeouts.
 constexpr int kYieldPauseMin = 4;
-// A leader that keeps failing to hand leadership over to a node with a higher priority doubles its
-// pause between attempts. This is the longest pause, in election timeouts.
+// A leader tries to hand leadership over to a node with a higher priority. If that fails, it tries
+// again later, and doubles the pause each time. The pause never grows beyond this many election
+// timeouts.
 constexpr int kYieldPauseMax = 256;
 
 }  // namespace
@@ -25,7 +26,8 @@ Value Raft::quorum_value(Value own, Value least, Get get) const {
   return members().quorum_value<Value>([&](NodeId id) {
     if (id == config_.id) return own;
     const Progress& progress = *leading_->find(id);
-    // A follower with a damaged log must not help to form a quorum, so it gets the lowest value.
+    // A follower that is repairing its damaged log must not count towards a quorum. So ignore its
+    // real value and use `least`, as if it had acknowledged nothing.
     return progress.repair == 0 ? get(progress) : least;
   });
 }
@@ -106,8 +108,9 @@ void Raft::maybe_yield() {
   const Duration least = kYieldPauseMin * config_.election_timeout_min;
   const Duration most = kYieldPauseMax * config_.election_timeout_min;
   const bool is_recent = now_ - yields_from_ < most;
-  // Double the pause each time. After a long time without attempts, start with the shortest pause
-  // again.
+  // Exponential backoff: each attempt to hand leadership over doubles the pause before the next
+  // attempt, from `least` up to `most`. If there was no recent attempt, the pause goes back to
+  // `least`.
   yield_pause_ = std::clamp(is_recent ? 2 * yield_pause_ : least, least, most);
   yields_from_ = now_ + yield_pause_;
   on_transfer(Transfer{best->id});
@@ -120,9 +123,9 @@ void Raft::maybe_transfer() {
   const Progress* chosen = leading_->find(transfer_to());
   if (chosen == nullptr || now_ >= leading_->transfer_until) {
     note(NoteKind::transfer_given_up, transfer_to());
-    // Cancel the transfer, but do not reset lease_given_up. A delayed TimeoutNow message could
-    // still make the follower the leader, so this node must keep checking with a quorum before it
-    // answers reads.
+    // Cancel the transfer. If we have already told the follower to take over, that message may
+    // still arrive and make it the leader. So leave lease_given_up set, which makes this node check
+    // with a quorum before every read.
     leading_->transfer_to = kNoNode;
     return;
   }
@@ -179,8 +182,8 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
       ++doubtful_count;
     }
     const uint64_t lag = log_.last_index() - progress->match_index;
-    // Require at least one acknowledged entry. If the leader's log is short, is_close() is true
-    // even for a learner with no entries.
+    // is_close() only checks that the learner is not many entries behind. With a short log, that is
+    // true even for a learner that has nothing, so also require at least one acknowledged entry.
     const bool has_caught_up =
         progress->match_index > LogIndex(0) && is_close(*progress) && progress->repair == 0;
     if (!now->votes && !has_caught_up) {
@@ -239,10 +242,10 @@ void Raft::maybe_end_change() {
   become_follower(term(), kNoNode);
 }
 
-// Updates the list of followers, so that it contains all current members except this node.
-//
-// A new follower may reuse the id of a removed node, whose late answers must not count. So for each
-// new follower, the leader ignores answers to messages sent before the time `loss_known_at`.
+// Adds a follower for each new member, and drops the followers that are no longer members.
+// Node ids can be reused: if node 3 is removed and a new node 3 is added, answers from the old node
+// may still arrive. So for each added follower, the leader ignores answers to messages that it sent
+// before the time `loss_known_at`.
 void Raft::update_followers(Time loss_known_at) {
   std::erase_if(leading_->followers,
                 [&](const Progress& each) { return members().find(each.id) == nullptr; });
@@ -254,9 +257,9 @@ void Raft::update_followers(Time loss_known_at) {
     // A new follower has had no chance to answer yet. Pretend that it has just answered, so that
     // the leader does not think at once that it is down.
     progress.contact_at = now_;
-    // The new follower may reuse the id of a removed node, whose late answers would acknowledge
-    // entries that the new follower lacks. So ignore answers to messages that were sent before this
-    // time.
+    // Suppose node 3 was removed, and this follower is a new node 3 with an empty log. A late
+    // acknowledgement from the old node must not count for the new one. So the leader ignores
+    // answers to messages that it sent before `loss_known_at`.
     progress.loss_known_at = loss_known_at;
     leading_->followers.push_back(std::move(progress));
   }
@@ -275,8 +278,9 @@ void Raft::append_to_log(EntryType type, Bytes data) {
 
 // Returns the timestamp for a new entry (its log time).
 LogTime Raft::log_time_now() const {
-  // Add the time since the election to the last timestamp that the log had then. Only a duration is
-  // measured, so the clocks of different nodes need not agree.
+  // Start from the timestamp of the last entry before this leader's election, and add the time that
+  // has passed since the election. This uses only elapsed time, so the clocks of different nodes
+  // need not agree.
   const auto elapsed = static_cast<uint64_t>((now_ - leading_->log_time_anchor).count());
   return std::max(log_.last_log_time(), leading_->log_time_base + elapsed);
 }
@@ -329,11 +333,10 @@ bool Raft::has_lease() const {
   return now_ - appended_at < config_.lease / 2;
 }
 
-// Returns the length of this leader's lease, or the time left on an earlier leader's lease if that
-// is longer.
-//
-// The leader sends this duration to its followers. If one of them is elected, it waits this long
-// before it commits. Otherwise, an old leader could answer reads with outdated values.
+// A lease lets a leader answer reads for a while without asking its followers. The next leader must
+// not commit during that time, or those reads would be stale. So the leader tells its followers how
+// long to wait if they are elected. This function returns that time: one full lease, or longer if
+// an earlier leader's lease lasts longer.
 Duration Raft::longest_lease() const {
   return leases_end_at_ > now_ ? std::max(config_.lease, leases_end_at_ - now_) : config_.lease;
 }
@@ -419,9 +422,9 @@ bool Raft::is_possible(const AppendReply& reply) const {
   return reply.match_index <= last && reply.conflict_index <= last && reply.prev_log_index <= last;
 }
 
-// Returns true if `reply` answers a message that was sent before the leader learned that the
-// follower has lost entries. Such a reply must be ignored, because it may acknowledge the lost
-// entries.
+// A follower can lose entries, for example through disk damage. A delayed reply may still claim
+// that it has them. So once the leader learns of a loss, it ignores the replies to all messages
+// that it sent earlier. Returns true if `reply` is one of these.
 bool Raft::is_from_before_loss(Progress& progress, const AppendReply& reply) {
   if (reply.sent_at >= progress.loss_known_at) return false;
   note(NoteKind::reply_before_damage, progress.id);
@@ -461,18 +464,20 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
   progress.next_index = std::min(held, log_.last_index()) + 1;
 }
 
-// Decides how far each follower with a damaged log must copy the leader's log (repair_index).
+// Sets the repair target (repair_index) for each follower with a damaged log. The follower's repair
+// is complete once it has the leader's entries up to that index.
 void Raft::confirm_repairs() {
   for (Progress& progress : leading_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
-    // A follower that has forgotten its vote could vote twice in an election that is still running.
-    // To rule out such an election, all other voters must confirm this leader, and not just a
-    // quorum.
+    // Normally, it is enough that a quorum confirms this leader. But if the follower has forgotten
+    // its vote, all other voters must confirm. Any voter that has not answered might be a candidate
+    // that is still collecting votes, and the follower could then vote twice in that election.
     const uint64_t confirmed =
         progress.votes_lost ? round_confirmed_by_all_except(progress) : round_confirmed();
-    // Tell the follower how far to restore its damaged log only after this node has confirmed that
-    // it still leads. A newer leader might have committed more entries, which the follower would
-    // then fail to restore.
+    // The follower must get back every committed entry, and `repair_index` tells it where they end.
+    // But if a newer leader has replaced this one, more entries may be committed than this node
+    // knows of. So do not set the index until the other nodes have confirmed that this node still
+    // leads.
     if (progress.repair_round > confirmed) continue;
     progress.repair_index = progress.repair_asked;
     note(NoteKind::follower_repair_index, progress.id, progress.repair_index.value());
@@ -557,8 +562,9 @@ bool Raft::forget_acknowledged(Progress& progress, const AppendReply& reply) {
 void Raft::wait_for_room(Progress& progress) {
   note(NoteKind::follower_full, progress.id, progress.next_index.value());
   progress.state = Progress::State::kProbe;
-  // Pretend to wait for the answer to a probe, because the leader then sends only heartbeats. The
-  // follower's answers to these will show when its disk has free space again.
+  // The follower's disk is full, so it should get heartbeats but no entries. That is exactly what
+  // the leader does while `probe_outstanding` is true, so reuse this flag. The answers to the
+  // heartbeats will tell the leader when the disk has room again.
   progress.probe_outstanding = true;
   progress.inflight.clear();
 }
@@ -627,8 +633,8 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
     // The leader is still searching for the last entry on which both logs agree. It sends one
     // append with entries, and waits for the answer.
     if (!progress.probe_outstanding || heartbeat_due) {
-      // While waiting, send only empty heartbeats. The follower may be down, so resending the
-      // entries could be a waste.
+      // Send the entries only once. Until the follower answers, send only empty heartbeats: the
+      // follower may be down, so sending the entries again could be a waste.
       send_append(progress, progress.next_index - 1, !progress.probe_outstanding);
       progress.probe_outstanding = true;
     }
@@ -647,8 +653,9 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   }
   if (progress.next_index > log_.last_index()) progress.entries_due_at = kNever;
   if (!heartbeat_due) return;
-  // Entries that were sent a moment ago may arrive after the heartbeat. The heartbeat must not
-  // refer to them, or the follower would refuse it although nothing was lost.
+  // A heartbeat can overtake entries that were sent a moment ago. So it must not use one of these
+  // entries as its prev_log_index, or the follower would refuse the heartbeat although nothing was
+  // lost.
   const bool fresh =
       !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
   // Normally, the heartbeat refers to the last entry sent. If that entry was lost, the follower
@@ -668,8 +675,9 @@ bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
     return false;
   }
   if (progress.entries_due_at == kNever) progress.entries_due_at = now_ + config_.deferral;
-  // Stop holding entries back when a heartbeat is due. Reads trigger heartbeats, so a client may be
-  // waiting to read from this follower, which cannot answer until it has all committed entries.
+  // When a heartbeat is due, send the entries too. The heartbeat may have been triggered by a
+  // client's read on this follower, and the follower cannot answer that read until it has all
+  // committed entries.
   return now_ < progress.entries_due_at && !heartbeat_due && transfer_to() == kNoNode;
 }
 
@@ -769,9 +777,12 @@ void Raft::maybe_commit() {
 // marked as `deferred`: they get the entries later and in larger batches, which saves disk syncs.
 void Raft::choose_deferred() {
   if (config_.deferral == Duration(0)) return;
-  // How many followers get new entries without delay: just enough for a quorum, counting the leader
-  // unless its disk lags behind. While the voters change, a commit needs both an old and a new
-  // quorum, so there is no limit.
+  // The number of followers that get new entries at once. The rest get them later, to save disk
+  // syncs.
+  // - Normally: just enough for a quorum. The leader counts as part of the quorum unless its own
+  //   disk is behind.
+  // - While the voters change: all followers, because a commit then needs both an old and a new
+  //   quorum.
   size_t wanted = members().is_changing()
                       ? leading_->followers.size()
                       : members().majority_count() - (durable_index_ >= commit_index_ ? 1 : 0);
@@ -781,8 +792,9 @@ void Raft::choose_deferred() {
     progress.deferred = wanted == 0 || !made_it;
     if (!progress.deferred) --wanted;
   };
-  // Start with the followers that are already chosen, so that they stay chosen until they become
-  // slow or fail.
+  // Choose which followers get new entries at once, and which get them later (`deferred`). Look
+  // first at those that currently get them at once, so that the choice changes only when one of
+  // them becomes slow or fails.
   for (Progress& progress : leading_->followers) {
     if (!progress.deferred) choose(progress);
   }

@@ -40,13 +40,14 @@ struct Leadership {
     std::deque<LogIndex> inflight;
     // When the leader last sent log entries to this follower. Used only in the state kPipeline.
     Time appended_at;
-    // When match_index last increased. If the follower refuses an append sent after this time
-    // because it lacks entries up to match_index, it has lost them. A refusal of an earlier append
-    // may just be outdated.
+    // When match_index last increased. Suppose the follower has acknowledged entry 10, and then a
+    // refusal says that entry 10 is missing. If the refused append was sent after this time, the
+    // follower has really lost the entry. Otherwise, the refusal may just be older than the
+    // acknowledgement.
     Time matched_at;
-    // Used only in the state kPipeline: the time at which this state began. The follower may have
-    // refused appends that were sent earlier. These refusals are out of date, so the leader ignores
-    // them.
+    // When the leader began to send entries to this follower without waiting for answers (the state
+    // kPipeline). If the follower refuses an append that was sent before this time, the refusal is
+    // out of date, and the leader ignores it. Unused in other states.
     Time pipeline_since;
     // True if the leader briefly holds back new entries from this follower and then sends them
     // together, so that the follower syncs its disk less often. The leader does this for followers
@@ -71,8 +72,8 @@ struct Leadership {
     // The send time of the newest message that the follower has answered, by the leader's clock.
     // For example, if a heartbeat is sent at 10 ms and its answer arrives at 12 ms, this is 10 ms.
     Time contact_at;
-    // False until the follower has answered this leader for the first time. Until then, contact_at
-    // is only an assumption.
+    // True once the follower has answered this leader at least once. Before that, the time of the
+    // last contact (contact_at) is only a placeholder.
     bool has_answered = false;
     // The time of the latest report that the follower's process has ended (see PeerGone).
     Time gone_at = Time::min();
@@ -91,13 +92,14 @@ struct Leadership {
     // ignores answers to messages that it sent before this time, because these answers may
     // acknowledge the lost entries.
     Time loss_known_at = Time::min();
-    // If the follower's log is damaged, a quorum must answer the round of heartbeats with this
-    // number before the leader says how far to restore the log. This rules out that a newer leader
-    // has committed more entries.
+    // A follower with a damaged log must get back all committed entries, but only the current
+    // leader knows which those are. So the leader first checks that it has not been replaced: it
+    // sends heartbeats with this number, and waits for a quorum to answer. Then it tells the
+    // follower up to which index to restore the log.
     uint64_t repair_round = 0;
-    // The index up to which the follower will be told to restore its damaged log. The leader sends
-    // it only after confirming that it still leads, because a newer leader might have committed
-    // entries beyond this index.
+    // The index up to which the follower must restore its damaged log. The leader keeps this index
+    // to itself until it has confirmed that it still leads. If there were a newer leader, more
+    // entries could be committed, and the index would be too low.
     LogIndex repair_asked;
     // If the follower's log is damaged, the leader sends it the lost entries again. This repair is
     // complete when the follower's log is durable up to this index. The index is 0 until the leader

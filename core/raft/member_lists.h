@@ -45,19 +45,18 @@ class MemberLists {
   // The list from the node's own log.
   const MemberList& own() const { return own_; }
   void set_own(MemberList list);
-  // Stores the list of members that the node `from` has reported, replacing its previous report.
-  // Does nothing if `from` is not a member.
-  //
-  // Pass kNoNode for the backup list from this node's own data directory. The backup tells this
-  // node who the members are if its log is lost.
+  // Stores a list of members, and replaces the previous list from the same source. There are two
+  // kinds of source:
+  // - Another node: `from` is its id. The list is ignored if that node is not a member.
+  // - This node's own backup on disk, which it keeps in case its log is lost: `from` is kNoNode.
   void add_report(NodeId from, MemberList list);
 
-  // Looks up the node `id` in this node's own list of members, and then in each more recent list
-  // that another node has reported. Returns one result per list that contains `id`. The pointers
-  // are valid until a list changes.
+  // This node's own list of members may be out of date, so it also keeps the lists that other nodes
+  // send it. This function looks for `id` in its own list, and then in every newer list, and
+  // returns all matches. The pointers are valid until a list changes.
   std::vector<const Member*> find(NodeId id) const;
-  // Returns true if the node `id` with the data directory `directory_id` is a member, according to
-  // this node's own list or to a newer list that another node has reported.
+  // Returns true if a member has both this node id and this data directory id. The function
+  // searches this node's own list of members, and any newer lists that other nodes have sent.
   bool contains(NodeId id, uint64_t directory_id) const;
   // Tells a member apart from another node with the same `id`: a lost node and its replacement can
   // share an id (see core/raft/replaced.h). Returns true if the given node is the one that this

@@ -26,10 +26,11 @@ struct Member {
   // False: this member is a learner. It receives the log, but does not vote, and does not count
   // towards a quorum.
   bool votes = true;
-  // The id of the member's data directory (see Identity::directory_id). A member that returns with
-  // another directory has lost its log and its vote, so its peers refuse it.
-  //
-  // 0 for a founding member, whose peers learn the id when they first connect to it.
+  // Every data directory gets a random id (see Identity::directory_id). If a member's disk is
+  // wiped, this id changes. The other nodes then refuse the member, because it has lost its log and
+  // its vote.
+  // For members that were in the group from the start, this field is 0, and the other nodes learn
+  // the id when they first connect.
   uint64_t directory_id = 0;
   // The address of the member, as HOST:PORT. If it is empty, the other nodes look up the member's
   // address in their configuration. Raft does not use the address.
@@ -98,8 +99,9 @@ class Members {
   // copy with only the new members. The leader writes this copy into the log to end the change.
   Members without_previous() const { return Members(members_); }
 
-  // Returns true if a correct leader could write this list of members as the next one after
-  // `before`. For example, a correct leader never changes the voters in a single step.
+  // Returns true if going from the member list `before` to this list is a legal step. For example,
+  // going straight from the old voters to the new voters is illegal: a list with both must come in
+  // between (joint consensus).
   bool can_follow(const Members& before) const;
 
   // Returns the largest value that a quorum has reached, where get(id) is the value of one voter.

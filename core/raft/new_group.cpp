@@ -5,8 +5,9 @@
 namespace tally {
 namespace {
 
-// A new group skips this many terms, because the lost nodes may have reached later terms than the
-// survivor. Reusing such a term could give two different entries the same index and term.
+// If most nodes are lost for good, a surviving node can start a new group on its own. It then
+// raises its term by this much, to avoid any term that the lost nodes may have used. Otherwise, two
+// different entries could get the same index and term.
 constexpr uint64_t kSkippedTerms = 1000;
 
 }  // namespace
@@ -27,9 +28,9 @@ NewGroup form_new_group(Term term, const EntryMark& last, const Members& members
   // The group may have been in the middle of changing its voters. Complete that change, because a
   // new one cannot begin until then.
   if (now.is_changing()) append(now.without_previous());
-  // Make `self` the only voter in two steps (joint consensus, see core/raft/members.h). Nodes that
-  // join later check the log entries that they receive, and refuse a change of the voters in a
-  // single step.
+  // Make `self` the only voter. This takes two log entries, like any change of voters (joint
+  // consensus, see core/raft/members.h). If we used just one, nodes that join later would reject
+  // that entry as invalid.
   append(now.change_to({self}));
   if (now.is_changing()) append(now.without_previous());
   return group;

@@ -13,12 +13,13 @@ namespace {
 // A message may normally raise this node's term by at most this much. Otherwise, a forged message
 // could use up all terms, and there could be no more elections.
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
-// Once per election timeout, a message may raise this node's term by up to this much, instead of
-// the usual kTermStepMax. So a node that is far behind catches up, but forged messages cannot
-// quickly use up all terms.
+// The most that one message can raise this node's term. A large increase (above kTermStepMax) is
+// allowed only once per election timeout. That lets a node that is far behind catch up, but keeps
+// an attacker from quickly pushing the term to the largest 64-bit number.
 constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
-// A leader that steps down because of a slow disk reports the lowest priority for this many
-// election timeouts. This keeps the next leader from handing leadership straight back.
+// Each node has a priority, and a leader hands leadership over to a node with a higher one. So a
+// leader that steps down because of a slow disk could get leadership straight back. To prevent
+// this, it lowers its priority to 0 for this many election timeouts.
 constexpr int kUnfitTimeouts = 60;
 
 }  // namespace
@@ -73,8 +74,8 @@ void Output::Persist::merge(const Persist& later) {
   hard_state |= later.hard_state;
   whole |= later.whole;
   if (later.reset) {
-    // The later request deletes the whole stored log, so there is no need to write the entries of
-    // the earlier request (`*this`).
+    // We are merging two disk writes, and the later one deletes the whole log. So skip the entries
+    // of the earlier write: they would be deleted anyway.
     reset = true;
     first_index = LogIndex(0);
   }
@@ -150,8 +151,8 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
       on_peer_gone(gone->node);
     }
   }
-  // If a leader's clock has jumped far forward, or its process was paused, it steps down here: its
-  // followers seem to have been silent for too long.
+  // Handle timeouts. For example, a leader steps down here if it has not heard from a quorum for
+  // too long. A long pause of the process, or a big forward jump of the clock, has the same effect.
   on_time();
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);
@@ -435,9 +436,10 @@ void Raft::send(NodeId to, Message&& message) {
   envelope.message = std::move(message);
 }
 
-// Sends a message that reveals the term or the vote, as soon as both are durable.
-// REQUIRES: the message does not acknowledge any entry, because this function does not wait for
-// entries to become durable.
+// A node must save its term and vote to disk before it tells others about them, or it could forget
+// them in a crash. This function holds `message` back until both are saved. It does not wait for
+// log entries to be saved.
+// REQUIRES: `message` does not acknowledge log entries.
 void Raft::send_durable(NodeId to, Message&& message) {
   if (durable_hard_state_ == hard_state_ && !persist_owed_.hard_state) {
     send(to, std::move(message));

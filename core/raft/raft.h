@@ -63,8 +63,9 @@ struct RaftConfig {
   // The voters with which the group was founded. The node uses this list until its log or snapshot
   // contains a newer one. For a node that joins the group later, the list is empty.
   std::vector<NodeId> voters;
-  // The id of this node's data directory (see Member::directory_id), or 0 if it is not known. It
-  // keeps this node from mistaking itself for a lost voter that had the same node id.
+  // The id of this node's data directory, or 0 if unknown (see Member::directory_id). A node that
+  // replaces a lost node may have the same node id, but it has a new directory. This id tells the
+  // two nodes apart.
   uint64_t directory_id = 0;
   // Each election timeout is a random time from election_timeout_min to twice that. A node with a
   // full disk waits 2 * election_timeout_min longer, so that nodes with free disk space are elected
@@ -137,8 +138,9 @@ struct Propose {
 struct ReadRequest {
   uint64_t context;
 };
-// Tells a follower that this entry is committed, according to the leader's answer to a
-// ReadIndexRequest. The follower can then answer its reads without waiting for the next append.
+// Before a follower answers a read, it asks the leader how far the log is committed
+// (ReadIndexRequest). This struct passes the leader's answer to Raft: the index and term of a
+// committed entry. The follower can then answer the read without waiting for the next append.
 struct Committed {
   LogIndex index;
   Term term;
@@ -148,12 +150,15 @@ struct Committed {
 struct Synced {
   uint64_t persist_number;
 };
-// Reports that this node's own new snapshot is durable now.
-// REQUIRES: base <= id.last.index <= commit_index(), base <= durable_index().
+// Reports that a snapshot taken by this node is now safely on disk.
+// REQUIRES: the snapshot's last entry (id.last.index) is committed.
+// REQUIRES: the field `base`, the last log index to delete, is at most id.last.index and at most
+// durable_index().
 struct SnapshotSaved {
   SnapshotId id;
-  // The storage no longer needs the entries up to and including this index, so Raft removes them
-  // too. The snapshot may cover more entries: it ends at id.last.index.
+  // The last log entry to delete, both from memory and from disk. It need not be the snapshot's
+  // last entry. For example, with a snapshot up to index 1000, this may be 900, so that a slightly
+  // lagging follower can still catch up from the log.
   LogIndex base;
 };
 // Tells Raft that a snapshot from the leader is now durable on this node. The node has also loaded
@@ -174,8 +179,8 @@ struct StorageFull {
 //
 // During the transfer, the leader refuses proposals. It gives up after election_timeout_min.
 struct Transfer {
-  // The next leader, or kNoNode to let the leader choose. The request is ignored if `to` is not a
-  // voter, or has a damaged log.
+  // The node to which the leader should hand over its leadership. It must be a voter with an
+  // undamaged log, or nothing happens. Pass kNoNode to let the leader choose its own successor.
   NodeId to;
 };
 // Reports that the process of the node `node` has ended: all connections to and from it are broken,
@@ -221,8 +226,8 @@ struct Output {
     // write this entry and all later ones in Raft::log(). They replace whatever is stored from this
     // index on.
     LogIndex first_index = {};
-    // True if this node's log was damaged, and is now whole again. The caller must record this fact
-    // on disk. Until the record is durable, the node does not vote, and its acknowledgements do not
+    // True if this node has just finished repairing its damaged log. The caller must write to disk
+    // that the log is whole again. Until that write is durable, the node does not vote and does not
     // count towards a quorum.
     bool whole = false;
 
@@ -230,9 +235,9 @@ struct Output {
     // Combines this request with a later one, so that the storage needs only one write for both.
     void merge(const Persist& later);
   } persist;
-  // Raft numbers its requests to write to disk (the field `persist` above), and this is the newest
-  // number. An empty request gets no new number. When the data is durable, the caller passes the
-  // input Synced{persist_number} to Raft::step().
+  // Each time Raft asks the caller to write something to disk, this number goes up by one. The
+  // caller uses it to report back: for example, once write number 7 is durable, it passes Synced{7}
+  // to Raft::step().
   uint64_t persist_number = 0;
 
   // A proposal that is now in the log of this leader. It is not committed yet.
@@ -389,9 +394,8 @@ class Raft {
   // Returns true if this node is repairing its damaged log, and has lost its term and its vote in
   // the damage.
   bool votes_lost() const { return is_repairing() && hard_state_.voted_for == kForgottenVote; }
-  // If this node's log is damaged, the leader tells it how far to restore the log to have all
-  // committed entries again. Returns that index, or 0 if it is not known yet or the log is not
-  // damaged.
+  // Returns the index up to which this node must copy the leader's log in order to repair its own
+  // damaged log. Returns 0 if the log is not damaged, or if the leader has not sent that index yet.
   LogIndex repair_index() const { return is_repairing() ? repair_index_ : LogIndex(0); }
   // Returns true if this node leads, but new commands must wait because too many voters have a full
   // disk. Reads still work, and so do no-op entries, for which the storage reserves space.
@@ -404,8 +408,9 @@ class Raft {
   // same for `from`, if its term, `its_term`, is the leader's term. That is enough only if these
   // two nodes are a quorum, as in a group of three voters.
   LogIndex read_index_for(NodeId from, Term its_term) const;
-  // Returns the highest index that the logs of a quorum have reached. On a follower, only synced
-  // entries count. On the leader, all entries count, synced or not.
+  // Returns the highest log index that a quorum holds. This leader counts itself as holding an
+  // entry as soon as it has appended it. It counts a follower only once the follower has synced the
+  // entry to disk.
   // REQUIRES: is_leader()
   LogIndex replicated_index() const;
   // What this leader knows about one of its followers, for status reports.
@@ -591,9 +596,9 @@ class Raft {
   // leader_ is kNoNode.
   Time leader_heard_at_;
   Time election_deadline_;
-  // The earliest time at which a message may raise this node's term by more than kTermStepMax.
-  // After each such large jump, this time is set one election timeout ahead. So forged messages
-  // cannot quickly use up all term numbers (see is_in_reach()).
+  // The earliest time at which this node accepts another large increase of its term (more than
+  // kTermStepMax). It accepts only one per election timeout, so that forged messages cannot quickly
+  // push the term to the largest possible number (see is_in_reach()).
   Time next_leap_at_ = Time::min();
   // Counts how often this node has restarted its election timer in the current term. The count goes
   // into the pseudo-random length of the timeout, so that the length differs each time.
@@ -610,10 +615,10 @@ class Raft {
   // straight back to it.
   Time unfit_until_ = Time::min();
 
-  // Collects what the current step must write to disk (see Output::persist).
+  // What must be written to disk when the current call of step() ends (see Output::persist).
   //
-  // The first step rewrites the term and the vote. At start-up, they may have been read from the
-  // operating system's cache, so they may not be durable yet.
+  // `hard_state` starts as true, so that the term and the vote are written again after start-up.
+  // The node may have read them from the operating system's cache, so they may not be on disk yet.
   Output::Persist persist_owed_{.hard_state = true};
   // The number of the newest persist request (see Output::persist).
   uint64_t persist_number_ = 0;
@@ -653,9 +658,8 @@ class Raft {
   // remembered.
   NodeId distrusted_;
   Time distrusted_until_ = Time::min();
-  // The heartbeat round number and the send time of the newest SnapshotRequest from the leader.
-  // When the snapshot is installed, this node copies both into its reply, so that the leader can
-  // match the reply to its request.
+  // Two values copied from the leader's newest SnapshotRequest. After installing the snapshot, this
+  // node sends them back in its reply, so that the leader knows which request is being answered.
   uint64_t snapshot_round_ = 0;
   Time snapshot_sent_at_;
 

@@ -25,8 +25,9 @@ constexpr size_t kReplyBytes = size_t{32} << 10;
 constexpr uint64_t kCostMax = uint64_t{2} << 20;
 // The basic cost of examining one record.
 constexpr uint64_t kRecordCost = 200;
-// The cost of checking a record against one condition, such as "env=prod". Each byte of the
-// record's labels adds one point.
+// Each request may do only a limited amount of work, counted in points (see kCostMax). Checking a
+// record against one condition, such as "env=prod", costs this many points, plus one for each byte
+// of the record's labels.
 constexpr uint64_t kRequirementCost = 20;
 // How much adding or removing one label counts towards a request's work limit (kCostMax). This
 // includes updating the search index. Warning: a command that changes many labels can run for
@@ -59,8 +60,9 @@ std::string changed_labels(std::string_view labels, const RecordRequest& request
   if (request.verb == RecordRequest::Verb::kMerge) {
     for_each_label(labels, [&](std::string_view label) {
       const size_t equals = label.find('=');
-      // Keep the record's old label, unless the command sets or removes it. In both of these cases,
-      // `all` already has the key (with nullopt for a removal), so emplace() does nothing.
+      // `all` starts out with the labels that the command sets or removes (a removal is stored as
+      // nullopt). Now add the record's old labels. emplace() skips keys that are already there, so
+      // an old label survives only if the command does not mention it.
       all.emplace(label.substr(1, equals - 1), label.substr(equals + 1));
     });
   }

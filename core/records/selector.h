@@ -31,8 +31,9 @@ class Selector {
   // `env` must be "prod", and there must be no label `canary`. A record is selected only if it
   // meets all conditions.
   struct Requirement {
-    // The text to search for in a record's labels, such as " env=" for the key "env". Keys and
-    // values contain neither spaces nor '=', so nothing else can match, not even the key "myenv".
+    // The label's key with a space before it and '=' after it, such as " env=". This text is
+    // searched for in a record's labels. The space keeps "env" from matching "myenv". Keys and
+    // values never contain a space or '=', so there are no false matches.
     std::string label;
     Operator op = Operator::kExists;
     // Used only by kIn and kNotIn: the listed values, sorted. The operators = and == are stored as

@@ -38,8 +38,8 @@ void Keys::set_time(LogTime now) {
   while (!deadlines_.empty() && deadlines_.front().at < now_) {
     std::pop_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
     const auto key = keys_.find(deadlines_.back().key);
-    // If a new command has reused the expired key, the key now has a later removal time. The old
-    // deadline is then ignored.
+    // Check the key's own removal time too, because this deadline may be out of date. A new command
+    // may have reused the key since the deadline was set, and then the key must stay longer.
     if (key != keys_.end() && key->second.forgotten_at < now_) remove(key);
     deadlines_.pop_back();
   }
@@ -101,7 +101,8 @@ void Keys::execute(const LogCommand& request, LogIndex index, StateMachine& mach
 
 void Keys::add(const Bits128& id, Key&& key) {
   hash_sum_ += hash_of(id, key);
-  // The address 0 has no quota, so its keys are not counted.
+  // Each client IP address (`origin`) may store only a limited number of keys, so keep a count.
+  // Skip this for 0, which stands for an unknown address or one that is exempt from the limit.
   if (key.origin != Origin(0)) ++share_counts_[share_of(key)];
   deadlines_.push_back({.at = key.forgotten_at, .key = id});
   std::push_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());

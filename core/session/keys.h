@@ -54,9 +54,9 @@ class Keys {
   // the hash is updated at every change.
   uint64_t hash() const { return hash_sum_; }
 
-  // begin_snapshot() returns an object that writes the idempotency keys for a snapshot, each as a
-  // separate string of bytes. load() restores one key from such a string. See the functions of the
-  // same names in core/state_machine.h.
+  // A snapshot contains one item (a byte string) for each idempotency key. To take a snapshot, call
+  // begin_snapshot() and read the items from the result. To restore a snapshot, call load() once
+  // for each item. See also core/state_machine.h.
   std::unique_ptr<SnapshotSource> begin_snapshot();
   bool load(std::string_view item);
 
@@ -65,24 +65,24 @@ class Keys {
     // When this idempotency key expires, measured by the timestamps in the log. A command that
     // arrives later with the same key is treated as a new command, and is executed.
     LogTime expires_at;
-    // The time at which this key is removed from the table. Between its expiry and this time, a
-    // client that asks about its command is told "expired". Afterwards, it is told "never applied",
-    // even if the command was applied.
+    // When the nodes forget this key completely, which is some time after it expires. A client that
+    // asks "was the command with this key applied?" is told:
+    // - "expired", between the expiry and this time.
+    // - "never applied" after this time, even if the command was applied.
     LogTime forgotten_at;
     // The IP address of the client that first used this idempotency key.
     Origin origin;
     Remembered remembered;
   };
-  // Identifies a quota that limits how many idempotency keys one client address may store.
-  //
-  // Asking "was my command executed?" can store a key too, to block the command after the answer
-  // "no". Such questions have a separate quota, so a client that may send no more commands can
-  // still ask.
+  // Identifies one quota of idempotency keys. Each client address has two quotas: one for commands,
+  // and one for asking "was my command executed?", which can also store a key. They are separate,
+  // so that a client that has used up its quota for commands can still ask.
   struct Share {
     Origin origin;
-    // False: the quota for commands. True: the quota for asking "was my command executed?". If the
-    // answer is no, the nodes store the command's idempotency key, so that they can refuse the
-    // command if it arrives late.
+    // When a client asks "was my command executed?" and the answer is no, the nodes store the
+    // command's idempotency key, so that they can refuse the command if it arrives late. These keys
+    // have their own quota. This flag is true for that quota, and false for the quota of normal
+    // commands.
     bool is_question = false;
     auto operator<=>(const Share&) const = default;
   };
@@ -102,7 +102,9 @@ class Keys {
 
   LogTime now_;
   Capture::Map keys_;
-  // How many keys in the table count against each quota. Unused quotas have no entry.
+  // Each client address may store only a limited number of idempotency keys. A Share identifies one
+  // such quota, and this map says how many of its keys are in use. A quota with no keys in use is
+  // not in the map.
   std::map<Share, uint64_t> share_counts_;
   // A min-heap that says when to remove each key from the table (Key::forgotten_at).
   std::vector<Deadline> deadlines_;

@@ -17,8 +17,8 @@ SessionId read_session(PackedReader& reader) {
 }  // namespace
 
 LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits) {
-  // The limits that a command needs are copied into it, so that all nodes apply it with the same
-  // limits.
+  // Limits such as the maximum number of sessions are copied into the command. That way, all nodes
+  // apply the command with the same limits, even if they are configured differently.
   LogCommand command;
   if (const auto* execute = std::get_if<ExecuteRequest>(&request.operation)) {
     command.kind = LogCommand::Kind::kExecute;
@@ -34,9 +34,9 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
     command.origin = once->origin;
     command.origin_key_count_max = limits.origin_key_count_max;
     if (once->command.empty()) {
-      // The client only asks whether its earlier command was executed. Only the rare answer "no"
-      // stores a new idempotency key, to block the command if it arrives late. So allow each client
-      // address far fewer keys for such questions.
+      // An empty command only asks "was my earlier command executed?". Such questions rarely need
+      // to store an idempotency key, so they get a much smaller quota per client address. (A key is
+      // stored only if the answer is no, to block the command if it arrives late.)
       command.origin_key_count_max = limits.origin_key_count_max / 20 + 1;
     } else {
       command.key_count_max = usable_keys(limits.key_count_max);

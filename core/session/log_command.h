@@ -1,6 +1,6 @@
-// LogCommand: a client's command as it is stored in the log. Most LogCommands consist of a command
-// for the state machine (core/state_machine.h) and a sequence number or idempotency key, by which
-// the nodes recognise a repeated command.
+// A client may send the same command twice, but the state machine (core/state_machine.h) must
+// execute it only once. So the log stores each command together with a sequence number or an
+// idempotency key that identifies it. This file defines that format, LogCommand.
 #pragma once
 
 #include <cstdint>
@@ -72,9 +72,9 @@ struct LogCommand {
   // Keys::has_room_for()). Used only by commands that have such a key (kExecuteOnce).
   uint64_t origin_key_count_max = 0;
 
-  // The command for the state machine. An empty command executes nothing, and only asks whether the
-  // earlier request with the same sequence number or idempotency key was executed. Used only if
-  // `kind` is kExecute or kExecuteOnce.
+  // The command for the state machine to execute (only for kExecute and kExecuteOnce). A client
+  // leaves it empty to ask "was my earlier request executed?" without executing anything. The
+  // sequence number or idempotency key says which request is meant.
   std::string_view command = {};
 };
 
@@ -89,8 +89,8 @@ void append_log_command(const LogCommand& command, std::string& data);
 // Parses the first LogCommand in `data` into `command`, and advances `data` past it. Returns false
 // if the bytes are not valid.
 //
-// Fields that the parsed kind does not use keep their old values, except that `command.command` is
-// cleared. That field points into the parsed bytes, so they must outlive it.
+// `command.command` is always overwritten. It points into the input bytes, so keep them alive while
+// you use it. The other fields are overwritten only if this kind of command uses them.
 bool read_log_command(std::string_view& data, LogCommand& command);
 
 }  // namespace tally

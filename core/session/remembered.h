@@ -32,11 +32,12 @@ struct Remembered {
   // executed any more, and the client can rely on the answer.
   void execute(LogTime now, std::string_view command, LogIndex index, StateMachine& machine);
 
-  // Answers a repeated request: copies the stored answer to `out`, and marks it as a duplicate.
-  // `command` is empty if the client only asks for the result.
-  //
-  // If the client sends a different command than before, the answer is kOtherCommand instead. But
-  // once a request was answered with kNeverApplied, it always gets that answer.
+  // Answers a request that was already answered once. `out` gets the stored answer, marked as a
+  // duplicate, if:
+  // - `command` is the same as the first time, or
+  // - `command` is empty (the client only asks for the result), or
+  // - the stored answer is "never applied", which is final.
+  // Otherwise, the request is rejected with kOtherCommand.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

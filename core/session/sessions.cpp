@@ -95,7 +95,8 @@ void Sessions::close(const SessionId& id) {
   const auto found = find(id);
   if (found == sessions_.end()) return;
   end(found);
-  // The session's deadline stays in the heap for now, because finding it there would be slow.
+  // Leave the closed session's deadline in the heap, because searching for it would be slow. Such
+  // leftover deadlines are removed all at once below, when there are too many.
   if (deadlines_.size() <= 2 * sessions_.size() + kDeadlinesSlack) return;
   // By now, most entries in the heap of deadlines belong to closed sessions. Rebuild the heap from
   // the open sessions only.
@@ -189,8 +190,9 @@ uint64_t Sessions::hash() const {
   return hash_sum_;
 }
 
-// Notes that the session's hash must be recomputed later. Waiting saves work: the hash covers the
-// stored answers, and most answers are deleted so soon that they never have to be hashed.
+// A session's hash includes the answers that it stores for client retries. Most of these answers
+// are deleted moments later, so hashing after every change would be wasted work. This function
+// therefore only marks the hash as out of date, to be recomputed later.
 void Sessions::mark_changed(Session& session) {
   if (session.has_changed) return;
   if (changed_.size() == kChangedSessionsMax) update_hashes();

@@ -24,8 +24,9 @@
 
 namespace tally {
 
-// A session accepts only this many sequence numbers, starting at the client's oldest unanswered
-// request. So it never stores more than this many answers.
+// A client numbers its requests, and may send several without waiting for the answers. This limits
+// how far it can run ahead: while it waits for answer N, request N + 64 and later ones are
+// rejected. So a session stores at most 64 answers.
 // REQUIRES: the value is a power of two, and the same on all nodes.
 inline constexpr uint64_t kSessionWindow = 64;
 
@@ -111,9 +112,9 @@ class Sessions {
   };
   using Capture = MapCapture<uint64_t, Session>;
   class Source;
-  // Says when to check whether `session` has expired. The check runs at the first log entry whose
-  // timestamp is later than `at`. If the session was used in the meantime, `at` is moved to the
-  // session's new expiry time.
+  // Sessions use the timestamps of the log entries as their clock. When this clock passes `at`, the
+  // node checks the session. If the session has expired, the node ends it. If it was used in the
+  // meantime, the node moves `at` to the new expiry time.
   struct Deadline {
     LogTime at;
     uint64_t session = 0;
@@ -135,17 +136,17 @@ class Sessions {
   LogTime now_;
   // All open sessions, by number.
   Capture::Map sessions_;
-  // A min-heap that says when to check each session for expiry. To save time, using or closing a
-  // session leaves its deadline unchanged. set_time() corrects or drops the deadline when it is
-  // due.
+  // A min-heap of the times at which to check whether each session has expired. The times may be
+  // out of date, because updating the heap whenever a session is used or closed would be slow. So
+  // when a time comes up, set_time() checks the session's real expiry time.
   std::vector<Deadline> deadlines_;
   mutable uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all sessions
   // The sessions whose hashes are out of date. The hashes are recomputed only when they are needed,
   // or when this list is full.
   mutable std::vector<const Session*> changed_;
-  // A snapshot must see the sessions as they were at its start. So before you change a session,
-  // call capture_->keep(), which saves the old value for the snapshot. Null if no snapshot is being
-  // taken.
+  // Taking a snapshot takes a while, and sessions keep changing in the meantime. This object keeps
+  // their old values for the snapshot, so call capture_->keep() before you change a session. The
+  // pointer is null when no snapshot is being taken.
   Capture* capture_ = nullptr;
 };
 

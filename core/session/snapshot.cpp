@@ -76,8 +76,9 @@ size_t SnapshotReader::add_next_item() {
       break;
     case Stage::kDone: break;
   }
-  // This call may have found nothing to add to the snapshot. Either one section, such as the
-  // sessions, has just ended, or the state machine needs more calls to produce its next data.
+  // It is normal to get no item here, and the caller will simply try again. For example, we may
+  // have just reached the end of the sessions, or the state machine may not have its next item
+  // ready yet.
   if (item_.empty()) return 0;
   bytes_.erase(0, std::exchange(taken_bytes_, 0));
   put_number(item_.size() + 1, bytes_);
@@ -89,8 +90,9 @@ size_t SnapshotReader::add_next_item() {
 bool SnapshotReader::take_piece(std::string& piece) {
   while (!fill(piece_bytes_)) {
   }
-  // A piece normally ends between two items. But an item can be very long, such as the whole state
-  // of a state machine. An item that does not fit continues in the next piece.
+  // Take the buffered bytes as the next piece of the snapshot, but limit its size. A single value
+  // in the buffer can be huge, such as the whole state of a state machine. Whatever does not fit
+  // goes into the next piece.
   piece.assign(bytes_, taken_bytes_, std::max(piece_bytes_, kCutBytes));
   taken_bytes_ += piece.size();
   return stage_ == Stage::kDone && taken_bytes_ == bytes_.size();

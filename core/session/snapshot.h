@@ -25,9 +25,10 @@ class SnapshotReader {
   // REQUIRES: `state` has no other SnapshotReader.
   SnapshotReader(ReplicatedState& state, size_t piece_bytes);
 
-  // Adds about `work_bytes` bytes to the next piece, so that the caller can apply log entries
-  // between such small steps. Returns true when the piece is ready for take_piece().
-  // REQUIRES: the last piece has not been taken yet, and work_bytes > 0.
+  // Building a whole piece of the snapshot at once would keep the caller from applying log entries
+  // for too long. So each call adds only about `work_bytes` bytes. Call this until it returns true,
+  // and then call take_piece().
+  // REQUIRES: work_bytes > 0, and the snapshot has pieces left to take.
   bool fill(size_t work_bytes);
   // Sets `piece` to the next piece. Returns true if this was the last piece.
   // REQUIRES: take_piece() has not returned true yet.

@@ -60,9 +60,9 @@ uint64_t header_checksum(const char* header) {
 }
 
 void write_header(const Header& header, char* out) {
-  // Combine small fields, so that each store writes eight bytes. header_checksum() then loads eight
-  // bytes at a time. A load that spans several recent smaller stores would stall the processor,
-  // because store-to-load forwarding fails.
+  // For speed, combine the small fields and write eight bytes at a time. The checksum code reads
+  // these bytes right afterwards, also eight at a time. The CPU would stall if one read had to
+  // collect its bytes from several smaller writes.
   const uint64_t sizes = header.body_bytes | header.entries_bytes << 32;
   const uint64_t count_and_type = header.entry_count | uint64_t{header.type} << 32;
   put_little_endian(kMagic | uint64_t{header.version} << 32 | kFrameHeaderBytes << 48, out);

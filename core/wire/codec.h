@@ -39,8 +39,9 @@ constexpr uint16_t common_version(uint16_t own, uint32_t other) {
 // that follows the header.
 inline constexpr size_t kFrameHeaderBytes = 72;
 inline constexpr size_t kFrameBodyBytesMax = kReplyBytesMax + 4096;
-// The maximum total size of the log entries or the snapshot piece in one frame (encoded message),
-// in bytes. This data follows the frame's body. A single log entry always fits.
+// A frame (encoded message) has up to three parts: a header, a body with the message's fields, and
+// then log entries or snapshot data. This is the maximum size of the third part, in bytes. Even the
+// largest log entry fits.
 inline constexpr size_t kFrameEntriesBytesMax = size_t{8} << 20;
 inline constexpr size_t kFrameBytesMax =
     kFrameHeaderBytes + kFrameBodyBytesMax + kFrameEntriesBytesMax;

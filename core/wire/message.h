@@ -51,21 +51,21 @@ struct AppendRequest {
   // When the leader sent this message, by the leader's clock. The follower copies this time into
   // its answer, so that the leader knows how recently it had contact with the follower.
   Time sent_at;
-  // How long this leader or an earlier one may still answer reads without asking a quorum, counted
-  // from this message's arrival (see RaftConfig::lease). 0: no leader has such a lease.
+  // A lease lets a leader answer reads without asking a quorum (see RaftConfig::lease). This is how
+  // long any lease may still last after this message arrives, or 0 if there is none.
   //
-  // If the follower becomes the leader, it must not commit during this time, because the old
-  // leader's reads would miss the new writes.
+  // If the follower is elected, it waits out this time before it commits. Otherwise, the old leader
+  // could return outdated values.
   Duration lease{};
-  // If the follower is repairing its damaged log: the id of that repair (from AppendReply::repair),
-  // otherwise 0. The follower compares it with its current id, so that it can ignore delayed
-  // instructions for an earlier repair.
+  // Normally 0. A follower that is repairing its damaged log gives the repair an id
+  // (AppendReply::repair), and the leader sends that id back here. This lets the follower ignore
+  // delayed instructions that were meant for an earlier repair.
   uint64_t repair = 0;
-  // The leader tells a follower with a damaged log how far to restore it. Once the log is durable
-  // up to this index, it again has everything that was committed before the damage.
+  // Tells a follower with a damaged log: "Restore your log up to this index and sync it, and you
+  // will have all your committed entries back."
   //
-  // 0: no index yet. The leader first waits for a quorum to confirm that it still leads, because a
-  // newer leader might have committed more entries.
+  // Only the current leader knows how much is committed. So the sender first checks with a quorum
+  // that it still leads, and sends 0 until then.
   LogIndex repair_index;
   std::vector<Entry> entries;
 };
@@ -95,8 +95,8 @@ struct AppendReply {
   // identifies the repair. Such a follower has lost entries that it may have acknowledged, so the
   // leader must not rely on its answers to commit entries.
   uint64_t repair = 0;
-  // True if the follower has also lost its term and its vote. Used only while the follower's log is
-  // damaged, which means that `repair` is not 0.
+  // True if disk damage has erased the follower's term and vote, in addition to log entries.
+  // Meaningful only while the follower is repairing its log.
   bool votes_lost = false;
   // The follower's priority for becoming the leader (see RaftConfig::priority). It is 0 if the
   // follower runs an older release, or has recently stepped down because its disk was slow.
@@ -151,9 +151,9 @@ enum class Outcome : uint8_t {
   kRejected = 3,
 };
 
-// Why a request has failed. The comment on each reason names its usual Outcome. A write that a
-// follower has forwarded may get Outcome::kUnknown instead, because the network may have duplicated
-// it, and the other copy may have been executed.
+// Why a request has failed. Each reason below also lists the outcome that the client normally gets.
+// But if a follower forwarded a write, the outcome may be "unknown" instead: the network may have
+// delivered the write twice, and the leader may have executed one of the copies.
 enum class Reason : uint8_t {
   kNone = 0,
   // The node is not the leader. ClientResponse::leader_hint names the leader, if it is known. The
@@ -218,9 +218,9 @@ inline constexpr Reason kReasonMax = Reason::kNoMajority;
 std::string_view to_string(Outcome outcome);
 std::string_view to_string(Reason reason);
 
-// Returns true if a refusal for `reason` does not prove that a forwarded write was never executed.
-// For example, the network delivers the write twice: the leader executes one copy, the session
-// expires, and the leader refuses the other.
+// Returns true if a write that was refused for `reason` may still have been executed. This can
+// happen when a follower forwards the write and the network duplicates it: the leader executes the
+// first copy, and refuses the second.
 constexpr bool refuses_one_copy(Reason reason) {
   return reason == Reason::kExpired || reason == Reason::kStaleSequence ||
          reason == Reason::kWindow || reason == Reason::kRecordsFull;
@@ -238,17 +238,16 @@ struct OpenSessionRequest {
   // A password for the new session, so that other clients cannot use the session. It must be hard
   // to guess, so clients must take it from the operating system's random number generator.
   Bits128 secret;
-  // True if a node opens the session for itself, for example to serve Redis clients. It may then
-  // use a reserved session (see NodeLimits::session_count_max). Nodes ignore this flag from
-  // clients.
+  // True if the sender is a node that needs the session for its own use, for example to serve Redis
+  // clients. Some of the cluster's sessions are reserved for nodes (see
+  // NodeLimits::session_count_max). If a client sets this flag, it is ignored.
   bool for_node = false;
 };
 
 // Asks a node to execute a command of the state machine, and to return the reply.
-//
-// A client that has missed the reply can ask for it by repeating the request with an empty command.
-// If the answer is "not executed" (kNeverApplied), the nodes keep this true by refusing the
-// original command if it arrives late.
+// If the reply gets lost, the client can ask what happened: it sends the same request again, but
+// leaves the command empty. If the answer is "not executed" (kNeverApplied), the original command
+// will never run, even if it arrives later.
 struct ExecuteRequest {
   SessionId session;
   // The number of this request within its session, counted from 1. Every attempt has the same
@@ -290,8 +289,9 @@ struct ExecuteOnceRequest {
   Origin origin = {};
 };
 
-// Identifies a log entry. A client takes the token from a successful answer and sends it with its
-// next query. Whichever node answers, the client then never reads an older state than it has seen.
+// A position in the log, which keeps a client from reading older data than it has already seen. For
+// example, a client writes entry 100 and gets a token for it. If the client sends this token with a
+// query, any node must apply entry 100 before it answers.
 struct Token {
   Term term;
   LogIndex index;
@@ -303,8 +303,9 @@ struct Token {
 // before the request was sent (it is linearizable), unless `at_least` or `stale` is set.
 struct QueryRequest {
   std::string query;
-  // The answer must include this log entry, but may lack newer ones. So a node that has applied the
-  // entry answers at once. Ignored if the index is 0.
+  // Tells the node how fresh the data must be. For example, index 100 means "any state from log
+  // entry 100 on is good enough". A node that has applied entry 100 then answers at once, even if
+  // newer entries exist. Ignored if the index is 0.
   Token at_least = {};
   // True: if the node cannot confirm that it has the newest data, it may answer anyway, with data
   // that may be out of date.
@@ -340,10 +341,10 @@ struct CloseSessionRequest {
 struct ClientRequest {
   // A number that the sender chooses for this attempt. The answer contains the same number.
   uint64_t request_id = 0;
-  // What a follower does with this request:
-  // - True: It forwards a command to the leader. It answers a read itself, once the leader has
-  //   confirmed that the follower is up to date.
-  // - False: It refuses and names the leader. It may still answer a query that accepts old data.
+  // A follower needs the leader's help: it forwards writes to the leader, and checks with the
+  // leader before it answers a read. Set this to false to forbid both. The follower then refuses
+  // the request and tells the client who the leader is. Only a query that accepts old data may
+  // still be answered.
   bool forward = true;
   // True: another node has forwarded this request. It must not be forwarded a second time.
   bool forwarded = false;
@@ -376,12 +377,12 @@ struct ClientResponse {
   uint64_t request_id = 0;
   Outcome outcome = Outcome::kOk;
   Reason reason = Reason::kNone;
-  // - For a write: the log entry at which the command was executed or refused. 0 if the request was
-  //   refused before it reached the log.
-  // - For a read: the last entry that the answer takes into account.
+  // For a write, this is the index of the log entry that holds the command, even if the command was
+  // refused. It is 0 if the write never reached the log. For a read, the answer shows the state as
+  // of this index.
   LogIndex index = {};
-  // The term of the entry at `index`. Together they form a Token. 0 if the node has already removed
-  // that entry from its log.
+  // The term of the log entry at `index`, or 0 if the node has already removed that entry from its
+  // log. The client can use the term and the index as a Token in a later query.
   Term term = {};
   // Only for reads: this answer is out of date by at most this long. For example, an age of 2
   // seconds means that the answer may lack the writes of the last 2 seconds.

@@ -64,8 +64,8 @@ def draw_query(random):
     return ("door", "gate")[random % 2]
 
 
-# ---- From here on, the code is the same for every state machine. It passes the functions above
-# ---- to Tally's C library. The classes below mirror C structs, which tally.h explains.
+# The rest of this file is the same for every state machine. It passes the functions above to
+# Tally's C library. The classes below are Python versions of the C structs in tally.h.
 
 class Machine(ctypes.Structure):
     _fields_ = [

@@ -119,9 +119,9 @@ int record_request_of(const HttpRequest& http, std::string& text) {
         "all records of the table";
     return 400;
   }
-  // Refuse spaces, braces and '@' in the table, the ID and all parameters except the selector. The
-  // code below joins these values into a command such as "put hosts web-1@12", in which those
-  // characters act as separators.
+  // The code below builds a text command such as "put hosts web-1@12" from parts of the URL.
+  // Spaces, braces and '@' are separators in that command, so refuse values that contain them. The
+  // parameter "selector" has its own check further down.
   const std::string& selector = options["selector"];
   for (const std::string& word :
        {table, id, options["version"], options["limit"], options["next"]}) {
@@ -233,8 +233,9 @@ void RecordsServer::answer_query(const ClientResponse& response) {
     }
     return http_.answer(client, 200, kJson, record_reply_json(response.reply, response.index));
   }
-  // The syntax was checked earlier. So a rejection means that the query demands a version
-  // (?version=57) and the records have changed since then. This is a conflict (409).
+  // With "?version=57", a client says "answer only if the records are still at version 57". If they
+  // have changed, the query is rejected, and the client gets 409 (Conflict). Queries with bad
+  // syntax never get this far.
   if (response.outcome == Outcome::kRejected) return refuse(client, 409, response.error_msg);
   refuse(client, 503,
          fmt::format("this node cannot confirm that its records are up to date ({}). Try again, or "

@@ -26,9 +26,9 @@ int record_request_of(const HttpRequest& http, std::string& text);
 
 class RecordsServer final : public FrontEnd {
  public:
-  // Each request to the node carries a number that identifies its sender, called an endpoint. This
-  // server sends queries from kFirstEndpoint, and commands from the numbers just above it. The node
-  // must pass its answers to all these requests to on_response().
+  // An endpoint is a number that serves as the return address of a request to the Raft node. This
+  // server uses kFirstEndpoint for queries, and kFirstEndpoint + 1, + 2 and so on for commands. The
+  // node must pass every answer for one of these addresses to on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{3} << 62};
 
   // The callback with which this server passes a request to the Raft node in the same process.

@@ -35,8 +35,8 @@ class RedisBundle {
   //
   // Use this only in a transaction. Elsewhere, the server answers such commands at once.
   void add_known_reply(std::string_view reply);
-  // Adds all commands of `transaction` (MULTI ... EXEC), which is never split between bundles. As
-  // in Redis, the client will get one array with the replies to all these commands.
+  // Adds all commands of a Redis transaction (MULTI ... EXEC) at once, so that they end up in the
+  // same log entry. As in Redis, the client will get their replies in a single array.
   void add_transaction(const RedisBundle& transaction);
 
   bool empty() const { return replies_.empty(); }

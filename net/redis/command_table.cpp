@@ -72,8 +72,8 @@ constexpr std::string_view kNoSet =
 constexpr std::string_view kNoDelete =
     "subtract the value of the counter with DECRBY, or use another name. A counter that is 0 does "
     "not exist any more. To remove many counters, use 'tallyctl counters PREFIX --remove'";
-// Tally cannot support SCAN, which uses a number to say where the next page of names begins. Tally
-// orders its counters by name, so it would need a name for this.
+// Tally cannot support SCAN, because SCAN's cursor is a number. Tally keeps its counters sorted by
+// name, so it can continue a listing only from a name, not from a number.
 constexpr std::string_view kNoScan =
     "use 'tallyctl counters PREFIX' to list counters. DBSIZE returns their number";
 constexpr std::string_view kNoExpiry = "counters do not expire";

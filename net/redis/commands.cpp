@@ -118,9 +118,11 @@ Permission RedisServer::permission_of(const Connection& connection) {
   return identity == nullptr ? permission : std::min(permission, identity->permission);
 }
 
-// Returns the error for a client that may not run `command`: NOPERM if it has logged in, and
-// otherwise NOAUTH. Returns an empty string if the command needs no login, like AUTH.
-// REQUIRES: the client has not logged in, or lacks the permission to run `command`.
+// Decides which error a client gets for `command`:
+// - Logged in, but without the permission: NOPERM.
+// - Not logged in: NOAUTH.
+// - Not logged in, but the command needs no login (like AUTH): no error, so an empty string.
+// REQUIRES: one of these three cases applies.
 std::string RedisServer::permission_error(const Connection& connection,
                                           const RedisCommand& command) {
   if (connection.user != nullptr) {

@@ -22,13 +22,13 @@ constexpr std::string_view kUnknown =
 // Consecutive commands of a client are combined into one log entry, until the entry has this many
 // bytes. Larger entries would hardly be faster, and would delay other clients.
 constexpr size_t kBundleBytes = size_t{16} << 10;
-// The limit for both the commands and the counter accesses in a transaction. The state machine
-// returns all results in a single reply, which must not get too long.
+// A transaction may have at most this many commands, and may read or increment at most this many
+// counters. All its results come back in a single reply, which must not get too long.
 constexpr size_t kTransactionSizeMax = 4096;
 constexpr size_t kTransactionBytesMax = kCommandBytesMax - kBundleBytes;
-// A GET that follows a client's increments can share their log entry, which saves a request to the
-// leader. This limit keeps long runs of reads out of the log: answering them from memory is
-// cheaper.
+// Reads normally stay out of the log. But if a client sends "INCR a, GET b", the server puts both
+// into one log entry, which saves a request to the leader. It adds at most this many reads per
+// increment, because many reads are cheaper to answer from memory.
 constexpr size_t kReadsPerIncrement = 8;
 
 // Adds PING or ECHO to a transaction. Many client libraries send PING from time to time to check
@@ -107,13 +107,15 @@ std::string RedisServer::refusal(std::string_view name) const {
   return fmt::format("MOVED {} {}", key_slot(name), address);
 }
 
-// Chooses a session for the next increments of this connection, so that each is applied only once.
-// Returns an error message for the client, or an empty string on success.
+// Picks the session through which this connection sends its next increments. The session lets the
+// cluster recognize a retry, so that no increment is applied twice. Returns an error message for
+// the client, or an empty string on success.
 std::string RedisServer::choose_member(Connection& connection, std::string_view name) {
   std::string error = refusal(name);
   if (!error.empty()) return error;
   const bool full = under_way_ >= config_.limits.waiting_count_max;
-  // Here, a member is a session in the pool, not a member of the Raft group.
+  // All Redis connections share a pool of sessions, `pool_`. `member` is the index of a session in
+  // that pool, and has nothing to do with Raft membership.
   const auto member = full ? std::optional<uint32_t>() : pool_.choose();
   if (member) {
     connection.member = *member;
@@ -125,13 +127,14 @@ std::string RedisServer::choose_member(Connection& connection, std::string_view 
 
 // ---- Bundles: commands that share one log entry
 
-// Returns true if `command` is a read that can go into the same log entry as the client's preceding
-// increments. The read then sees those increments without an extra request to the leader.
+// A read normally needs its own request to the leader. But if a client sends "INCR a, GET a", the
+// server can save that request by putting both commands into one log entry, where the GET runs
+// after the INCR. Returns true if `command` is a read that can be handled this way.
 bool RedisServer::may_join_bundle(const Connection& connection, const RedisCommand& command) const {
   const RedisBundle& bundle = connection.bundle;
   const size_t names = parsed_.arguments.size() - 1;
-  // A log entry must name each counter that it accesses, so DBSIZE, which has no names, cannot
-  // join.
+  // `names > 0` keeps the command DBSIZE out of the log. A log entry can access counters only by
+  // name, and DBSIZE takes no names: it counts all counters.
   return command.kind == RedisCommandKind::kRead && names > 0 && !bundle.empty() &&
          !connection.bundle_sent && !connection.bundle_closed && parsed_.consumed <= kBundleBytes &&
          bundle.read_count() + names <= kReadsPerIncrement * bundle.increment_count();
@@ -144,14 +147,16 @@ bool RedisServer::is_near_counter_limit(const RedisBundle& bundle) const {
   return 10 * count >= 9 * config_.limits.record_count_max;
 }
 
-// Adds a command to connection.bundle, which collects the client's commands for one log entry.
-// execute_all() sends the bundle when the client's input is used up, or a command has to wait.
+// Adds a command to the connection's bundle, which is a group of commands that will share one log
+// entry. Nothing is sent yet: execute_all() sends the bundle once it has added all the commands
+// that it can.
 RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand& command,
                                       const Arguments& arguments) {
   if (connection.bundle_sent || !connection.slots.empty()) return Step::kWait;
   RedisBundle& bundle = connection.bundle;
-  // Near the limit on the number of counters, an increment that creates a counter may be refused,
-  // and its whole bundle with it. So give such an increment its own bundle.
+  // A bundle is a group of commands that is sent as one request. If one of them would create a
+  // counter beyond the limit, the whole request is refused. So when the limit is near, an increment
+  // of a new counter is sent alone.
   const bool alone = is_near_counter_limit(bundle) && counters().value(arguments[1]) == 0;
   if (bundle.empty()) {
     const std::string error = choose_member(connection, arguments[1]);
@@ -260,8 +265,9 @@ void RedisServer::execute_transaction(Connection& connection) {
                 "counters that WATCH should protect. To change a counter only within limits, use "
                 "TALLY.INCRBY with MIN and MAX");
   }
-  // If a command could not be queued, execute none. Many client libraries send EXEC before they
-  // read the earlier replies, so they cannot prevent an incomplete transaction themselves.
+  // If one command of the transaction was refused, discard the whole transaction, so that it does
+  // not run only in part. The client cannot be relied on to cancel it: many client libraries send
+  // the final EXEC before they read any errors.
   if (transaction->failed) {
     return fail(connection,
                 "EXECABORT NOT_APPLIED Transaction discarded because of previous errors.");

@@ -39,8 +39,9 @@ constexpr size_t kReadBytesMin = size_t{4} << 10;
 // executed (back-pressure). If the first waiting command alone is larger than this, the server
 // still reads it to its end.
 constexpr size_t kHeldInputBytesMax = size_t{80} << 10;
-// In each iteration of the event loop, the server spends at most this long on commands that had to
-// wait. The limit keeps Raft's heartbeats on time.
+// Commands can pile up while they wait for the leader or for earlier commands. Running them all at
+// once could delay Raft's heartbeats. So the server spends at most this long on them in each
+// iteration of the event loop.
 constexpr Duration kTurnMax = std::chrono::milliseconds(10);
 
 // The endpoint (sender address) from which the Redis server sends each ReadIndexRequest to the
@@ -207,10 +208,9 @@ void RedisServer::receive(Connection& connection) {
   settle_memory(connection);
 }
 
-// Executes the Redis commands in `bytes` in order, until one is incomplete or has to wait, for
-// example for the leader. Keeps the unexecuted bytes in the input buffer `connection.in`.
-// REQUIRES: if `connection.in` is not empty, `bytes` refers to that whole buffer. So the caller
-// must first append any new input to it.
+// Executes the Redis commands in `bytes` in order. Stops at the first command that is incomplete or
+// has to wait, for example for the leader, and saves the rest in `connection.in`.
+// REQUIRES: either `connection.in` is empty, or `bytes` is a view of all of `connection.in`.
 void RedisServer::execute_all(Connection& connection, std::string_view bytes, Allowance allowance) {
   const bool in_place = connection.in.empty();
   const size_t whole = bytes.size();
@@ -257,11 +257,14 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes, Al
   }
 }
 
-// Makes the client's reads, such as GET, wait until the leader says how far this node must apply
-// the log (the read index). `bytes` is the size of the client's unexecuted input.
+// Pauses the client's reads, such as GET, until this node has checked with the leader that it is up
+// to date. `bytes` is how much of the client's input is waiting now. The check will cover only the
+// reads in those bytes.
 void RedisServer::wait_for_index(Connection& connection, size_t bytes) {
   connection.reads = true;
-  // A read that arrives later needs a new read index, because it must see newer writes, too.
+  // A read must see every write that finished before the read arrived. So the read index that we
+  // are about to request is safe only for the reads that are already here. Record where they end in
+  // the client's input.
   connection.read_bytes = bytes;
   connection.read_by = now_ + config_.limits.request_timeout;
   readers_look_at_ = std::min(readers_look_at_, connection.read_by);
@@ -304,7 +307,8 @@ Time RedisServer::deadline() const {
 void RedisServer::submit(Time now) {
   now_ = now;
   handle_timeouts();
-  // Each session sends from its own endpoint: session N uses kReadsEndpoint + 1 + N.
+  // Give each session its own sender address (endpoint), so that the node's answers can be routed
+  // back to the right session. The first address, kReadsEndpoint, is taken by reads, hence the + 1.
   pool_.take_sends([&](uint32_t member, ClientRequest&& request) {
     owner_.on_redis_request({Endpoint(kReadsEndpoint.value() + 1 + member),
                              endpoint_of(config_.node), std::move(request)});

@@ -168,8 +168,9 @@ class RedisServer final : public FrontEnd {
     // limit the number of sessions per address (see net/tcp/held_sessions.h). Empty if the client's
     // sessions are not limited.
     std::optional<Origin> origin = {};
-    // Only for TALLY.OUTCOME with SESSION, and otherwise 0: a hash of the counter name that the
-    // client gave. It reveals if the client has named the wrong counter.
+    // A hash of the counter name in the client's command, used to detect that the client has named
+    // the wrong counter. It is set only when the client looks up an earlier increment by session
+    // and sequence number (TALLY.OUTCOME). Otherwise, it is 0.
     uint32_t name_hash = 0;
     // The outcome of the command, or empty if it is not finished.
     std::optional<Client::Done> done = {};
@@ -210,23 +211,24 @@ class RedisServer final : public FrontEnd {
     //
     // Failing MULTI would not help: the commands after it would run outside any transaction.
     bool relies_on_watch = false;
-    // The session that this connection's unfinished commands use, as an index into the server's
-    // pool of sessions (net/redis/session_pool.h). The session keeps a retried command from being
-    // executed twice. Valid only while is_busy() is true.
+    // Which session this connection is using, as an index into the server's session pool
+    // (net/redis/session_pool.h). Sessions keep retried commands from running twice. Valid only
+    // while the connection has unfinished commands (is_busy()).
     uint32_t member = 0;
     // The number of the command in `slots[0]`. Commands are numbered consecutively, and each answer
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
     uint32_t first_slot = 0;
     size_t need = 0;  // `in` is incomplete until it has this many bytes; don't parse it before
-    // How many bytes of this client's unexecuted commands had arrived when it began to wait for a
-    // read index from the leader. A GET that arrives later needs a newer index, or it could miss
-    // recent increments.
+    // How many bytes of input were waiting when this connection began to wait for the leader to
+    // confirm its reads. The confirmation covers only these bytes. A GET that arrives later needs a
+    // new one, or it could miss recent increments.
     size_t read_bytes = 0;
     Time read_by;           // reads that have no read index by this time get an error
     Time moved_at;          // while `blocked` is true: when the client last read or sent data
     size_t held_bytes = 0;  // the part of RedisServer::held_bytes_ that belongs to this connection
-    // Ordinary commands, such as INCR, that wait for the node's answer. They share one log entry.
-    // Always empty while `slots` holds commands.
+    // The client's unanswered standard Redis commands, such as INCR. They all go into one log
+    // entry. Tally's own commands, such as TALLY.INCRBY, are kept separately, and a connection
+    // never has both kinds in progress at once.
     RedisBundle bundle;
     // The TALLY commands that wait for the node's answer, in order. Each is a separate request, so
     // that the cluster can recognize it if the client retries just that command.
@@ -251,11 +253,13 @@ class RedisServer final : public FrontEnd {
     kDone,  // the command was answered, or its execution has started
     kWait,  // nothing was done: the command must wait, and be tried again later
   };
-  // Tells execute_all() which of a client's read commands it may answer.
+  // A read such as GET may be answered only after this node has checked with the leader that it is
+  // up to date. This struct tells execute_all() whether that check has succeeded, and which of the
+  // client's reads it covers.
   struct Allowance {
-    // Commands such as GET may be answered only if they lie within this many bytes from the start
-    // of the client's input. Later ones may be newer than the leader's read index, and could miss
-    // recent increments.
+    // Only the reads in the first `read_bytes` bytes of the client's input may be answered. Later
+    // reads may have arrived after this node checked with the leader, so they could miss recent
+    // increments.
     size_t read_bytes = 0;
     bool failed = false;  // no read index was received in time: reply with errors
   };
@@ -377,11 +381,12 @@ class RedisServer final : public FrontEnd {
   std::vector<uint32_t> scratch_;   // temporary list; kept here to reuse its memory
   Time turn_began_;                 // when the last reply() began to execute waiting commands
 
-  // Before this node answers a read, it asks the leader how far the log is committed. It asks only
-  // one such question at a time. These connections have reads that wait for the next question.
+  // To answer a read, this node must first ask the leader for the commit index. It sends only one
+  // such request at a time. Connections that want to read are collected in this list, and the next
+  // request then serves all of them together.
   std::vector<uint32_t> readers_;
-  // The connections for whose reads this node has already asked the leader how far the log is
-  // committed.
+  // The connections whose reads are in progress: this node has already asked the leader for the
+  // commit index, but has not answered the reads yet.
   std::vector<uint32_t> asking_;
   // If the leader has not answered the last ReadIndexRequest by this time, the request is
   // considered lost, and the server sends another one. kNever: no answer is expected.

@@ -9,9 +9,9 @@ namespace tally {
 namespace {
 
 constexpr uint64_t kOperationsPerSession = kSessionWindow - 1;
-// choose() prefers sessions with at most this many operations in flight, which is half of the
-// maximum. A client often starts several operations in the chosen session, and would have to wait
-// if the session became full.
+// A session can have only a limited number of operations in flight, and a client often starts
+// several in a row. So the pool prefers to give the client a session that is at most half full.
+// Otherwise, the client might soon have to wait.
 constexpr uint64_t kRoomyCount = kOperationsPerSession / 2;
 
 // A session resends a request that has no answer after this time. The request or its answer can get

@@ -39,8 +39,7 @@ class SessionPool {
   // Chooses a session for a client's next increments, and returns its index in the pool. Returns
   // nullopt if all sessions are full and the pool may not open another.
   std::optional<uint32_t> choose();
-  // Returns true if a session can start another operation. `member` is the session's index in this
-  // pool, as returned by choose(). It has nothing to do with the members of a Raft group.
+  // Returns true if the session with the index `member` can start another operation.
   bool has_room(uint32_t member) const { return members_[member].client->has_room(); }
   // Starts an operation in a session of this pool. `member` is the index that choose() returned.
   // When the operation has ended, dones() contains its result with the same `operation_id`.
@@ -69,25 +68,25 @@ class SessionPool {
   // The results of operations that have ended. The caller must clear this list after processing it.
   std::vector<Client::Done>& dones() { return dones_; }
 
-  // Changes the timeout of operations, and how many may be in flight. A lower `operations_max`
-  // needs fewer sessions, but this function does not close the surplus ones.
+  // Sets the timeout for operations, and the maximum number of operations in flight. Lowering the
+  // maximum does not close any sessions that are already open.
   void set_limits(Duration operation_timeout, size_t operations_max);
 
   // The number of unfinished operations.
   size_t open_count() const { return open_count_; }
 
  private:
-  // One session, and the Client object that creates its requests.
+  // Each member of the pool is one session. It has its own Client object, which keeps track of the
+  // session's sequence numbers and retries.
   struct Member {
     std::unique_ptr<Client> client;
     bool touched = false;  // `client` has requests to send, and this member is in the list touched_
   };
   bool is_roomy(uint32_t member) const;
   size_t member_count_max() const;
-  // Updates the pool after a change to the session with the index `member`. The pool takes over the
-  // session's finished operations, and records its next timeout and whether it has requests to
-  // send.
-  // Must be called after every such change.
+  // The pool keeps a summary of all its sessions: the finished operations, the earliest timeout,
+  // and which sessions have requests to send. This function updates that summary for the session
+  // with the index `member`. Call it after every change to that session.
   void after(uint32_t member);
 
   SessionPoolConfig config_;

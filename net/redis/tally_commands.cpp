@@ -125,9 +125,9 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     return std::string(kNotAnInteger);
   }
   if (increments) {
-    // A session identifies an increment only by a number, not by its counter. So store a hash of
-    // the counter's name with the result, to detect a client that later asks for it under the wrong
-    // name.
+    // Store a hash of the counter's name with the result. The client can later look up the result
+    // by session and sequence number, and the hash lets the server detect if the client then names
+    // the wrong counter.
     increment.wants_name_hash = session.has_value();
     execute.command = increment_command(increment);
   } else if (increment.lower || increment.upper) {
@@ -148,12 +148,13 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     execute.identity = keyed;
     return {};
   }
-  // The command option "FIRST 7" lets the cluster delete the answers to the session's requests 1 to
-  // 6, which it keeps for retries. A command that does not increment may omit FIRST, and then
-  // deletes nothing.
+  // The cluster stores answers in case the client retries. With the option "FIRST 7", the client
+  // says "I have the answers to requests 1 to 6, so you can forget them". Only increments need this
+  // option. For other commands, it defaults to 1, so that nothing is forgotten.
   if (!increments && !first) first = 1;
-  // An increment must have the option FIRST, which tells the cluster which answers the client has
-  // received. Without it, the cluster would have to keep all answers for possible retries.
+  // The cluster stores each answer in case the client retries. With "FIRST 7", the client says that
+  // it has received the answers to requests 1 to 6, so the cluster can delete them. Increments must
+  // have this option, or the stored answers would pile up.
   if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
   if (*first < 1 || *sequence < *first) {
     return "ERR FIRST is 1 or more, and SEQ is FIRST or more: FIRST is the lowest SEQ that you "
@@ -332,8 +333,8 @@ void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
   if (done.reason == Reason::kStaleSequence) return fail(connection, kConfirmed);
   if (done.reason == Reason::kWindow) return fail(connection, kNotYetExecuted);
   if (done.reason == Reason::kKeysFull) return fail(connection, kNoRoomForOutcome);
-  // TALLY.OUTCOME itself has failed, for example because there was no leader. So it is still
-  // unknown what happened to the increment.
+  // The client asked whether an earlier increment was applied, but the lookup itself failed, for
+  // example because there was no leader. So tell the client that the outcome is still unknown.
   if (!applied && !refused && done.reason != Reason::kNeverApplied) {
     return fail(connection, kUnknownOutcome);
   }

@@ -13,9 +13,9 @@ constexpr Duration kGatherMax = std::chrono::milliseconds(2);
 // If the leader has just answered more than this many clients, it does not wait to batch their next
 // requests. Waiting for all of them would take too long.
 constexpr size_t kAnsweredMax = 24;
-// After committing n requests, the leader waits briefly for n new ones, to write them to disk
-// together. If fewer arrive, the wait counts as useless. After this many useless waits in a row,
-// the leader waits only occasionally (see kSkippedMax).
+// After committing, say, 5 requests, the leader waits briefly for 5 new ones, to write them to disk
+// together. If fewer arrive, that is a miss. After 8 misses in a row, the leader concludes that
+// waiting does not pay off, and tries it only occasionally (see kSkippedMax).
 constexpr uint64_t kMissedMax = 8;
 // If waiting for a larger batch has repeatedly been useless, the leader mostly stops doing so. It
 // still waits at one in every kSkippedMax opportunities, to find out whether waiting helps again.
@@ -40,9 +40,9 @@ void Batching::on_turn(const Turn& turn) {
   }
   deaf_until_ = Time::min();
   const Time batch_began = std::exchange(batch_began_, kNever);
-  // Do not wait for more requests if no batch has just been committed. Do not wait after a batch
-  // with a single command either: there is probably just one active client, and waiting would only
-  // delay its next request.
+  // Waiting for more requests pays off when several clients have just been answered and are about
+  // to send again. So wait only if a batch with two or more commands has just been committed. With
+  // one command, there is probably only one client, and waiting would just slow it down.
   if (batch_began == kNever || applied_count < 2) return;
   if (turn.answered_count == 0 || turn.answered_count > kAnsweredMax || !take_chance()) return;
   wanted_ = applied_count;
@@ -51,7 +51,9 @@ void Batching::on_turn(const Turn& turn) {
 
 bool Batching::take_chance() {
   if (missed_count_ < kMissedMax) return true;
-  // The last several waits were all useless. Wait only occasionally, to test if it helps again.
+  // After a commit, the leader normally waits briefly for more requests, to write them to disk
+  // together. Lately, too few have arrived each time. So skip the wait, except for an occasional
+  // try to see whether that has changed.
   if (++skipped_count_ < kSkippedMax) return false;
   skipped_count_ = 0;
   return true;

@@ -36,8 +36,9 @@ class Batching {
     Time began;
     Time ended;
     bool heard;  // the server has read from clients in this iteration
-    // Roughly how many clients the server answered in this iteration. Each connection that got
-    // answers counts as one client, and so does each answer to a forwarded request.
+    // An estimate of how many clients got an answer in this iteration. Five answers on one client
+    // connection count as one client. Five answers to requests that a follower has forwarded count
+    // as five, because they may be for five different clients.
     size_t answered_count;
     bool leads;              // this node is the leader, and is not handing over leadership
     LogIndex last;           // the index of the last log entry
@@ -61,14 +62,14 @@ class Batching {
   // Returns the time at which the server must stop holding requests back, or kNever if it is not
   // holding any back.
   Time keeps_until() const { return keeps_until_; }
-  // Ends the wait for a larger batch. The server must call this function when it passes the
-  // collected requests to Raft. `kept` is the number of these requests.
+  // To save disk writes, the server sometimes collects client requests for a moment before it
+  // passes them to Raft. Call this function when the server has finished collecting. `kept` is the
+  // number of requests that it collected.
   void release(uint64_t kept);
 
  private:
-  // Returns true if the leader should wait after this commit, to collect requests for one disk
-  // write. If many waits in a row have collected too few requests, returns true only once in 64
-  // calls.
+  // Returns true if the leader should wait for more requests, to write them to disk together. If
+  // waiting has not helped several times in a row, the leader skips 63 out of 64 waits.
   bool take_chance();
 
   Time deaf_until_ = Time::min();

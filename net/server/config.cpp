@@ -451,8 +451,8 @@ std::vector<std::string_view> split_list(std::string_view text) {
   return parts;
 }
 
-// Checks an address at which this node listens, or which it sends to other nodes. Returns an empty
-// string if there is no error, and otherwise an error message.
+// Returns an error message if `address` is not a valid HOST:PORT, or if its port is 0. Otherwise,
+// returns an empty string.
 std::string address_error(const std::string& address) {
   std::string host;
   std::string port;

@@ -1,10 +1,8 @@
-// The options of a node, and the functions that read them from command-line flags and from a
+// The options of a node, and the functions that read them from the command line and from a
 // configuration file.
-//
-// The table server_options() has one row for each option: its name, its help text, its valid
-// values, and whether it can be changed while the node is running. To add an option, add a member
-// to ServerOptions and a row to this table. The flag of tallyd, its help text, and the field in the
-// format of the configuration file are generated from the table.
+// To add an option, add a member to ServerOptions and a row to the table server_options(). The
+// command-line flag, its help text and the setting in the configuration file are all generated from
+// that row.
 #pragma once
 
 #include <cstdint>
@@ -64,8 +62,9 @@ struct ServerOptions : NodeLimits {
   // running group.
   bool join = false;
   uint64_t connection_count_max = 20'000;  // maximum number of clients on each port
-  // How many clients from one IP address may be connected to each port. 0: no limit. Even then, one
-  // address cannot keep other clients out (see net/tcp/client_slots.h).
+  // How many connections one IP address may have to each port. 0 means no limit. One address still
+  // cannot lock others out: when a port is full, the address with the most connections loses one to
+  // make room for a new client (see net/tcp/client_slots.h).
   uint64_t address_connection_count_max = 0;
   std::string commit;                    // the git commit from which the program was built
   uint16_t wire_version = kWireVersion;  // newest message format that this node uses
@@ -75,13 +74,14 @@ struct ServerOptions : NodeLimits {
   // A node with a higher priority takes over leadership from a node with a lower priority, as soon
   // as its log has caught up with the log of the leader.
   uint64_t priority = 1;
-  // If not 0, the leader answers reads without asking its followers while its newest committed
-  // entry is less than `lease` / 2 old. The other half is a margin for inexact clocks.
-  //
+  // A lease lets the leader answer reads without asking its followers. 0: no lease. With 1000 ms,
+  // for example, the leader may do so if it has appended and committed an entry in the last 500 ms.
+  // The other 500 ms allow for inexact clocks.
   // Warning: if a clock is badly wrong, reads may return old values. See RaftConfig::lease.
   Duration lease = Duration(0);
-  // How many sessions one IP address can open at this node. With the default, even 7 nodes together
-  // do not let one address use up the cluster's 100,000 sessions.
+  // The maximum number of sessions that one IP address can open at this node. In a cluster of 7
+  // nodes, one address can thus open at most 84,000 of the cluster's 100,000 sessions, which leaves
+  // some for other clients.
   uint64_t address_session_count_max = 12'000;
   uint64_t segment_bytes = uint64_t{64} << 20;  // the size of each log file
   // The object to notify when the leader changes, or null. If the process hosts several Raft

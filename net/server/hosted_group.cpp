@@ -23,12 +23,13 @@ namespace {
 // How often a node tells its peers how far its log has grown. If the node later loses the end of
 // its log, it finds this out from its peers at its next start.
 constexpr Duration kTellProgress = std::chrono::seconds(1);
-// Each node counts the writes to its log, and reports the count to its peers. A node saves all
-// these counts to disk at least this often, to detect later if a log has shrunk.
+// A node remembers how many times each node, including itself, has written to its log. It saves
+// these counts to disk at least this often. If a log later has fewer writes than its saved count,
+// that log has lost entries.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// A peer may be stopped for a backup. To detect a later restore, this node saves the peer's count
-// of log writes this long after the peer stops or starts. A restarted peer needs this time to
-// report its count.
+// When a peer stops or starts, this node waits this long and then saves the peer's count of log
+// writes. The wait gives a restarted peer time to report its count. The saved count reveals if the
+// peer is later restored from an outdated backup.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
@@ -124,8 +125,9 @@ bool has_several_operations(const ClientRequest& request) {
   if (command == nullptr) return false;
   std::string_view rest = command->view();
   Increment first;
-  // If the first operation is invalid, return false, so that the caller lets the request through.
-  // The node then refuses it with a more precise error message.
+  // The caller rejects commands that have several operations. If the first operation cannot be
+  // parsed, "several operations" would be the wrong error message. So return false, and let the
+  // node reject the command later with a better message.
   if (rest.empty() || !take_operation(rest, first)) return false;
   return !rest.empty();  // take_operation() has removed the first operation
 }
@@ -144,8 +146,8 @@ NodeConfig node_config(const ServerOptions& options, const Identity& identity) {
   config.raft.seed = random_word();
   config.raft.priority = options.priority;
   config.raft.lease = options.lease;
-  // The leader sends entries late to a follower that it does not need for a quorum. Keep the delay
-  // short: if another follower fails, commits must wait for the late one.
+  // The leader may delay new entries for a follower that it does not need for a quorum. Keep this
+  // delay short, because the leader will suddenly need that follower if another one fails.
   config.raft.deferral = std::min(kDeferral, options.heartbeat_interval);
   config.incarnation = random_word();
   return config;
@@ -182,11 +184,13 @@ HostedGroup::~HostedGroup() {
 // ---- Starting and stopping ----
 
 void HostedGroup::undo_first_start() {
-  // If a peer may know the data directory's random id, keep the file that stores it. With a new id,
-  // this node would be refused as if its disk had been wiped.
+  // Peers remember the random id of this node's data directory. If a peer may have seen the id
+  // already, we must keep it. If we came back with a new id, that peer would think our disk was
+  // wiped, and refuse us.
   const bool known = transport_ != nullptr && transport_->may_be_known();
-  // Delete the file with this node's identity only if it is new, no peer knows the identity, and
-  // the node never ran. A node that ran may have written a log under this identity.
+  // Delete the node's identity file only if nothing depends on it. Keep it if it existed before
+  // this start, if a peer may know the identity, or if the node has run and so may have written a
+  // log.
   if (!had_past_ && !known && !started_) node_file_.remove();
 }
 
@@ -271,7 +275,8 @@ void HostedGroup::start_transport(bool serves_redis) {
 
 std::string HostedGroup::start_node() {
   WalConfig wal_config;
-  // Even an empty log file takes up its full size on disk, so divide the size among the groups.
+  // Divide the configured log file size by the number of Raft groups. Each group has its own log
+  // files, and even an empty one takes up its full size on disk.
   wal_config.segment_bytes = std::max(options_.segment_bytes / process_.groups.size(),
                                       std::min(options_.segment_bytes, kDividedSegmentBytesMin));
   wal_config.known_batch = std::max(node_file_.batch(), transport_->known_batch());
@@ -288,9 +293,9 @@ std::string HostedGroup::start_node() {
   node_->start();
   disk_->deliver();
   if (!node_->running()) {
-    // The option --groups says which kind of data each group stores. If it names the wrong kind,
-    // the node cannot parse its stored data, and wrongly blames a newer release for writing it. So
-    // add a hint to check the option.
+    // Suppose this group has stored counters, but --groups now says that it stores records. The
+    // node then cannot parse its data, and reports that a newer release must have written it. That
+    // is misleading, so also tell the operator to check --groups.
     return fmt::format("{}: {}{}", directory_, node_->message(),
                        options_.groups.empty()
                            ? ""
@@ -364,8 +369,9 @@ Time HostedGroup::deadline(bool hears_clients) const {
 void HostedGroup::begin_turn(Time at, bool had_events) {
   if (disk_->has_news()) disk_->deliver();
   if (at >= transport_->deadline()) transport_->on_time(at);
-  // Run the Raft node only if a message, a disk result or a timeout may be waiting. Redis and HTTP
-  // requests set no flag when they arrive, so if this group serves them, any socket event counts.
+  // Run the Raft node only if it may have work: a new message, a finished disk operation or a
+  // timeout. We cannot tell here whether a Redis or HTTP request has arrived. So if this group has
+  // such clients, run the node after every socket event.
   has_stepped_ = has_news_ || disk_->delivered_count() != seen_disk_count_ ||
                  (had_events && !front_ends_.empty()) ||
                  at >= std::min({node_deadline_, front_end_deadline(), batching_.keeps_until()});
@@ -457,8 +463,9 @@ std::string HostedGroup::after_step() {
   const uint64_t batch = wal_->durable_batch();
   first_start_ = first_start_ && batch == 0;
   if (transport_->known_batch() > batch) {
-    // A peer remembers more writes to this node's log than the log now has, so entries were lost. A
-    // log can be repaired only at startup, so stop and ask the operator for a restart.
+    // This node has lost log entries: it once told a peer that it had written more than its log now
+    // contains. The log can be repaired only at startup, so stop and ask the operator to restart
+    // the node.
     return fmt::format(
         "the data directory {} is an older copy, or the end of its log is damaged or missing: "
         "another node remembers that more was written to it. Start this node again, and the others "
@@ -469,8 +476,9 @@ std::string HostedGroup::after_step() {
     progress_due_at_ = next_multiple(at, kTellProgress);
     transport_->tell_progress(batch);
   }
-  // A peer that stops or starts may just have been backed up. So save its count of log writes soon.
-  // If an outdated backup is restored later, its lower count gives it away.
+  // We save each peer's count of log writes, so that we notice if the peer is restored from an
+  // outdated backup: its count goes down. Operators often stop a node to back it up. So save the
+  // counts soon whenever a peer stops or starts.
   if (transport_->take_peer_change()) {
     batches_due_at_ = std::min(batches_due_at_, at + kStoreBatchesSoon);
   }
@@ -535,9 +543,9 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
   has_news_ = true;
   if (request == nullptr) return node_->receive(std::move(envelope));
   metrics_.on_request(from_client, monotonic_now);
-  // Only the node's own Redis server may send several operations in one command. The reply is long,
-  // and all nodes keep it until the client confirms it. A client that never confirms could fill
-  // their memory.
+  // Every node keeps a command's reply in memory until the client confirms that it got the reply. A
+  // command with several operations has a long reply, so a client that never confirms could fill
+  // the nodes' memory. We therefore accept such commands only from this node's own Redis server.
   if (from_client && has_counters_ && has_several_operations(*request)) {
     return refuse(envelope, Outcome::kRejected, Reason::kBadRequest,
                   "a command may change only one counter; to change several at once, use MULTI and "
@@ -557,8 +565,9 @@ void HostedGroup::refuse(const Envelope& request, Outcome outcome, Reason reason
   transport_->send({request.to, request.from, std::move(refusal)});
 }
 
-// Passes a client's request to the node. But the leader sometimes waits for more write requests, to
-// put them all into one disk write. During this wait, a write request is stored in `kept_` instead.
+// Passes a client's request to the node, either now or a little later. Reads are always passed on
+// at once. Writes wait in a queue while the leader is collecting several of them for a single disk
+// write.
 void HostedGroup::take_request(Envelope&& envelope) {
   has_news_ = true;
   if (batching_.keeps() && !is_read(std::get<ClientRequest>(envelope.message))) {
@@ -656,11 +665,12 @@ void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
     failure_ = error;
     return;
   }
-  // When processes host several Raft groups, an operator adds a group by restarting them one by
-  // one. So it is normal that a peer does not know this group yet, and no reason to stop.
+  // To add a Raft group, the operator restarts the processes one by one with the new configuration.
+  // A peer that has not been restarted yet does not know the group, and refuses our connection.
+  // That is expected, so keep running.
   if (refusal == net::REFUSAL_GROUP && !is_alone()) return;
-  // If this node was started with --join, keep running despite the refusal. Peers normally refuse
-  // such a node until they learn that the group has added it.
+  // A node that was started with --join keeps running when a peer refuses its connection. This is
+  // normal until the peer learns that the node was added to the group.
   if (node_file_.voters().empty()) return;
   const bool other_directory = refusal == net::REFUSAL_OTHER_DIRECTORY;
   const bool by_most = 2 * transport_->refusing_count() > options_.members.size() - 1;
@@ -725,9 +735,9 @@ void HostedGroup::on_status_request(net::Status& status) {
     out.clear_directory_id();
   }
   status.set_changing_members(raft.is_changing_members());
-  // Reveal the data directory's id only while this node waits to be added, when the operator needs
-  // it. Check the saved members too, because just after a restart, has_joined() can be false for a
-  // long-time member.
+  // Report the data directory's id only while this node is waiting to join the group, because the
+  // operator needs the id to add it. has_joined() alone is not enough: just after a restart, it can
+  // be false for a node that joined long ago.
   if (!raft.has_joined() && node_file_.waits()) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());

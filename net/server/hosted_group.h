@@ -60,16 +60,17 @@ class HostedGroup final : private Clock,
   std::string start_redis();
   std::string start_records();
   std::string start_node();
-  // Cleans up after a failed first start, so that the operator can try other options, such as
-  // another --id. Deletes the file "NODE", which records these options, if that is safe.
+  // A node's first start records options such as --id in the file "NODE", and later starts must
+  // match them. If the first start fails, this function deletes the file, so that the operator can
+  // correct the options. It keeps the file if the node has already run or may have met a peer.
   void undo_first_start();
 
-  // Returns the next time at which this group has work to do. Pass false for `hears_clients` while
-  // the server pauses reading from clients: timeouts of Redis and HTTP clients then do not count as
-  // work.
+  // Returns the next time at which this group has work to do. If `hears_clients` is false, the
+  // timeouts of Redis and HTTP clients are ignored. Pass false while the server has paused reading
+  // from clients.
   Time deadline(bool hears_clients) const;
-  // Lets the node execute one step if it may have something to do. `had_events` is true if any file
-  // descriptor was ready in this iteration of the event loop.
+  // Lets the Raft node handle its new messages, finished disk operations and timeouts, if there are
+  // any. `had_events` is true if any file descriptor was ready in this iteration of the event loop.
   void begin_turn(Time at, bool had_events);
   // Ends an iteration of the event loop by sending the replies to Redis and HTTP clients.
   // `heard_clients` is true if the server was reading from clients in this iteration.
@@ -86,8 +87,8 @@ class HostedGroup final : private Clock,
   // and is_handing_over() returns true until this has succeeded or failed.
   void hand_over();
   bool is_handing_over() const { return handing_over_; }
-  // Saves the number of writes to each node's log in the data directory's file "NODE". These
-  // numbers later reveal if a log has lost entries. Call this just before the process ends.
+  // Call this just before the process ends. It saves how many log writes this node and each peer
+  // have made, in the file "NODE". If a log later shows fewer writes, it has lost entries.
   void close();
 
   // Must be called when the options of the process have changed.
@@ -161,8 +162,8 @@ class HostedGroup final : private Clock,
   std::unique_ptr<Transport> transport_;
   std::unique_ptr<Wal> wal_;
   std::unique_ptr<Node> node_;
-  // The group's members, as last passed to the transport so that it can connect to them. If the
-  // members in the log change, follow_members() updates this list.
+  // The members that the transport has been told to connect to. follow_members() updates this list
+  // when the group's membership changes.
   MemberList members_;
   Time node_deadline_ = kNever;
   Batching batching_;

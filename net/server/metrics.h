@@ -53,9 +53,9 @@ class Metrics {
     // To save time, read the clock only for the first request of each batch.
     if (received_count_++ == 0) received_at_ = now();
   }
-  // Updates the metrics from the state of `node`. Must be called after each step of the node.
-  // `kept` is true if the server has kept requests back, to write more at once
-  // (net/server/batching.h).
+  // Updates the metrics. Must be called after each step of `node`. The server sometimes queues
+  // requests briefly, so that they can share one disk write (net/server/batching.h). Pass true for
+  // `kept` if any requests are in this queue.
   void on_step(Time now, const Node& node, bool kept);
   // Records the latency of the commands that were just answered. Must be called each time the
   // server has sent the node's answers to the clients.

@@ -38,9 +38,9 @@ constexpr std::string_view kRemedy =
 // The size of the signatures that prove_batch() creates. A signature is the first half of an
 // HMAC-SHA256. These 128 bits are enough to prevent guessing.
 constexpr size_t kProofBytes = 16;
-// A peer may claim, without proof, that this node's log once had more writes (batches) than this
-// node remembers. If the difference exceeds this limit, the claim is ignored: no real log grows
-// that much.
+// A plausibility limit. Suppose a peer says "you once reported N log writes to me", but this node
+// cannot verify that with a signature. If N is above this node's own count by more than this limit,
+// N must be false, because no real log grows that much. The node then ignores N.
 constexpr uint64_t kUnprovenBatchesMax = uint64_t{1} << 48;
 
 // Returns a new secret key for the file.
@@ -96,7 +96,8 @@ bool has_node_file(const std::string& directory) {
 }
 
 std::string find_group_directory(const std::string& data, const std::string& group) {
-  // A process with one group uses `data` itself. With several groups, each has a subdirectory.
+  // `data` is the process's data directory. A process with only one Raft group stores its files
+  // directly in `data`. A process with several groups gives each group a subdirectory.
   const std::string own = data + "/" + group;
   return !has_node_file(data) && has_node_file(own) ? own : data;
 }
@@ -223,8 +224,8 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
   // The voters must be the same as at the first start, because nodes that disagree about them could
   // elect two leaders.
   const std::vector<uint64_t> own(content_.voters().begin(), content_.voters().end());
-  // The option --peers need not match the group's original voters if this node was added to a
-  // running group, or if the members have changed since the group began.
+  // Normally, --peers must list the voters with which the group was founded. Skip this check if
+  // this node joined the group later, or if the membership has changed since the founding.
   const bool were_added = own.empty() || content_.members_size() > 0;
   if (same && (were_added || own == voters)) return {};
   if (same) {
@@ -240,8 +241,9 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
 }
 
 std::string NodeFile::see_batch(uint64_t batch) {
-  // `batch` counts the writes to the log. When it first rises above 0, save it at once. Otherwise,
-  // a node that loses its log could believe that it never had one.
+  // `batch` is the number of log writes so far. After the very first write, save this number to
+  // disk at once. Otherwise, if the log were lost, the node would look like a new node, and the
+  // loss would go unnoticed.
   const bool first = content_.batch() == 0 && batch > 0;
   if (!first) {
     content_.set_batch(std::max(content_.batch(), batch));
@@ -317,8 +319,9 @@ std::string NodeFile::prove_batch(uint64_t batch) const {
 }
 
 bool NodeFile::is_proven(uint64_t batch, std::string_view proof) const {
-  // After an upgrade from a release without signatures, peers may still hold unsigned counts of
-  // this node's log writes. So during the first run with a signing key, accept any plausible count.
+  // This node signs the count of log writes that it reports to peers, and checks the signature when
+  // a peer sends the count back. Older releases did not sign. So in the first run after an upgrade,
+  // accept any plausible count without a signature.
   if (!new_key_.empty()) return batch <= content_.batch() + kUnprovenBatchesMax;
   return proof.size() == kProofBytes &&
          CRYPTO_memcmp(prove_batch(batch).data(), proof.data(), kProofBytes) == 0;
@@ -336,9 +339,9 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
 std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
-  // A node whose addition to the group is not committed yet may be listed only in the Raft log
-  // (`members`), not in the saved peers. So put the log's members, too, on the list of nodes whose
-  // connections are refused.
+  // This node continues alone, so it must refuse connections from all former members. The saved
+  // peers may not include a node whose addition is not committed yet. So also block everyone in
+  // `members`, which comes from the Raft log.
   for (const Member& member : members) {
     const bool is_other = member.id != self.id && member.directory_id != 0;
     if (is_other) content.add_left_behind(member.directory_id);

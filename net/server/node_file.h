@@ -39,8 +39,9 @@ Member from_message(const net::Member& message);
 
 // Returns true if `directory` contains a file NODE.
 bool has_node_file(const std::string& directory);
-// Returns the directory that holds the files of `group`. This is `data` itself, unless `data` has
-// no identity file (named "NODE") and its subdirectory named `group` has one.
+// Finds the directory in which the Raft group `group` stores its files, by looking for the identity
+// file "NODE". Looks in `data` first, and then in `data`/`group`. Returns `data` if the file is in
+// neither place.
 std::string find_group_directory(const std::string& data, const std::string& group);
 
 class NodeFile {
@@ -58,9 +59,10 @@ class NodeFile {
   // REQUIRES: !exists().
   std::string create(const Identity& identity, const std::string& cluster, const std::string& group,
                      const std::vector<uint64_t>& voters);
-  // Deletes the file, to undo a failed first start.
-  // REQUIRES: no peer has seen the data directory's id. The next start chooses a new id, which such
-  // a peer would refuse.
+  // Deletes the file, to undo a failed first start. The data directory gets a new id at the next
+  // start.
+  // REQUIRES: no peer has seen the old id, because a peer refuses a node whose directory id has
+  // changed.
   void remove();
   // Returns an empty string if this data directory belongs to the node `identity` and fits
   // `voters`, the node ids from --peers. Otherwise, returns an error message.
@@ -91,20 +93,24 @@ class NodeFile {
   // REQUIRES: the list is committed, because the file cannot go back to an earlier list.
   std::string store_members(const MemberList& list);
 
-  // Returns how many writes (batches) this node's log is known to have had. If the log on disk has
-  // fewer, it has lost entries.
+  // A node writes its log entries to disk in batches, and numbers the batches 1, 2, 3 and so on.
+  // Returns the highest number recorded so far. If the log on disk ends before this batch, it has
+  // lost entries.
   uint64_t batch() const { return content_.batch(); }
-  // Records that this node's log has reached the batch number `batch`. Only the first nonzero
-  // number is saved at once; later ones wait for store_batches(). Returns an empty string on
-  // success, and otherwise an error message.
+  // Updates the count of this node's log writes to `batch`. When the count first rises above 0, it
+  // is saved to disk immediately, so that the node would notice losing its whole log. Later counts
+  // are saved by store_batches(). Returns an error message, or an empty string on success.
   std::string see_batch(uint64_t batch);
-  // A peer's report of how many writes (batches) its log has. This node stores the report and sends
-  // it back on reconnecting, so that the peer can notice if its log has shrunk.
+  // Nodes help each other to detect lost log entries. For example, a peer tells us "I have made 100
+  // log writes", and we store that here. When it reconnects, we remind it of the 100. If its log
+  // now has only 90 writes, it knows that entries are missing.
   struct PeerBatch {
     uint64_t number = 0;  // 0: no number is known
     std::string proof;    // the peer's signature, which shows that the number is not made up
   };
-  // Returns the last report of the peer whose data directory has the id `directory_id`.
+  // Each peer regularly tells this node how many times it has written to its log. Returns the
+  // latest count from the peer whose data directory has the id `directory_id`, or a count of 0 if
+  // there is none.
   PeerBatch peer_batch(uint64_t directory_id) const;
   // Remembers `batch`, a peer's newest report on the number of writes to its log. `directory_id` is
   // the id of that peer's data directory. Does nothing if no known peer has this id.
@@ -118,13 +124,14 @@ class NodeFile {
   // call.
   std::string begin_storing_batches();
 
-  // Returns this node's signature for `batch`, the number of writes to its log. Peers store both
-  // and send them back later. The signature keeps them from making a number up.
+  // Signs `batch`, this node's count of log writes, and returns the signature. Peers later send the
+  // count back, so that this node can check whether it has lost entries. The signature proves that
+  // they did not make the count up.
   // REQUIRES: exists()
   std::string prove_batch(uint64_t batch) const;
-  // Returns true if this node can believe a peer's claim that this node's log once had `batch`
-  // writes. `proof` must be this node's own signature for that number. If the node had no signing
-  // key when it started, any plausible number is believed.
+  // Checks that a count of log writes, which a peer has sent back to us, really came from this
+  // node. Returns true if `proof` is our own signature for the count `batch`. If this node had no
+  // signing key when it started, any plausible count is accepted.
   // REQUIRES: exists()
   bool is_proven(uint64_t batch, std::string_view proof) const;
 
@@ -136,18 +143,20 @@ class NodeFile {
   // Returns true if this node was started with --join and still waits to become a voter. It waits
   // until store_members() has saved a list of members in which this node is a voter.
   bool waits() const;
-  // Returns true if this node may accept `peer` with the data directory `directory_id`.
-  // `peer_was_added` is true if the peer is not an original member. The rules and their reasons are
-  // at accepts_directory() in core/raft/members.h.
+  // Returns true if this node may accept a connection from `peer`, whose data directory has the id
+  // `directory_id`. An unexpected id normally means that the peer has lost its data.
+  // `peer_was_added` is true if the peer joined the group later. For the exact rules, see
+  // accepts_directory() in core/raft/members.h.
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
-  // Remembers the id of a peer's data directory at the first meeting, to detect later if the peer
-  // has lost its data. Call this after accepting the peer's handshake. Returns an empty string on
-  // success, and otherwise an error message. Does nothing if `peer_was_added`.
+  // Saves the id of a peer's data directory when we first meet the peer. A different id later shows
+  // that the peer has lost its data. Does nothing for a peer that joined the group later
+  // (`peer_was_added`), because its id comes from the Raft log. Call this after accepting the
+  // peer's handshake. Returns an error message, or an empty string on success.
   std::string remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);
 
-  // Makes this node, `self`, the only member of its group, for `tallyctl unsafe-recover`. From now
-  // on, it refuses the other `members`, which the caller has read from the log. Returns an empty
-  // string on success, and otherwise an error message.
+  // Makes this node, `self`, the only member of its group. From now on, it refuses connections from
+  // all former members. `members` is the old list of members, from the Raft log. Used by `tallyctl
+  // unsafe-recover`. Returns an empty string on success, and otherwise an error message.
   std::string leave_others(const Member& self, const std::vector<Member>& members);
   // Returns true if `tallyctl unsafe-recover` has removed the node with this data directory from
   // the group (see leave_others()).
@@ -159,9 +168,9 @@ class NodeFile {
   const net::NodeFile::Peer* find_peer(NodeId peer) const;
 
   std::string directory_;
-  // The content of the file, kept in memory. It includes the number of writes to each node's log.
-  // These numbers change often and are saved only from time to time, so they may be newer here than
-  // on disk.
+  // The content of the file, kept in memory. Most changes are saved to disk at once. The exception
+  // is the counts of how often this node and its peers have written to their logs. These counts
+  // change all the time, so they are saved only periodically.
   net::NodeFile content_;
   // The secret key with which this node signs its count of log writes, so that peers cannot forge
   // the count. Set only if the loaded file, from an older release, had no key. Saved together with

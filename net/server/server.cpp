@@ -21,14 +21,15 @@ namespace {
 // A starting node waits up to this long for answers from its peers. The answers reveal whether the
 // node's disk was wiped or restored from an old backup.
 constexpr Duration kAskPeersMax = std::chrono::seconds(2);
-// If a disk sync blocks the event loop, a second thread takes over the loop, so that heartbeats are
-// not delayed. The takeover happens once the sync has run for one to two times this duration.
+// How long a disk sync may block the event loop. After that, a second thread takes over the loop,
+// so that heartbeats are not delayed. The timing is not exact: with a value of 10 ms, the takeover
+// happens after 10 to 20 ms.
 constexpr Duration kSyncPatience = std::chrono::milliseconds(10);
 // If a sync on the thread of the event loop takes longer than this, the disk is considered slow.
 // Worker threads then execute all syncs for some time.
 constexpr Duration kQuickSync = std::chrono::milliseconds(1);
-// After a slow disk sync, the event loop stops executing syncs itself for a while, and leaves them
-// to worker threads. This period is the sync's duration times this factor: 50 ms after a 5 ms sync.
+// The event loop runs disk syncs itself only while the disk is fast. If a sync is slow and takes
+// time T, worker threads run all syncs for the next kSlowSyncFactor * T.
 constexpr int kSlowSyncFactor = 10;
 
 // Returns the address at which this node listens for peers and clients.
@@ -163,8 +164,9 @@ std::string Server::secure_ports() {
     if (!error.empty()) return "--tls: " + error;
     if (!options_.insecure) return {};
   }
-  // The monitoring port (--metrics-listen) is left out, because it is read-only and shows only
-  // numbers and node ids. So remote monitoring does not need --insecure.
+  // Collect the addresses that need protection by TLS. The monitoring port (--metrics-listen) is
+  // not among them, because it is read-only and shows only numbers and node ids. So remote
+  // monitoring works without --insecure.
   std::vector<std::string> addresses;
   addresses.push_back(listen_address(options_));
   if (!options_.redis_listen.empty()) addresses.push_back(redis_listen_address(options_));
@@ -314,16 +316,17 @@ std::string Server::start_nodes() {
 
 // ---- One iteration of the event loop ----
 
-// Runs one iteration of the event loop. Returns false if this thread must leave the loop, because a
-// group has failed or a standby thread has taken over (see sync()).
+// Runs one iteration of the event loop. Returns false if this thread must stop running the loop.
+// That happens if a Raft group has failed, or if this thread was stuck in a slow disk sync and
+// another thread now runs the loop (see sync()).
 bool Server::turn() {
   Loop& loop = attended();
   const bool hears_clients = &loop == &clients_loop_;
   Time deadline = std::min(port_->deadline(), hears_clients ? kNever : deaf_until());
   for (const auto& group : groups_) deadline = std::min(deadline, group->deadline(hears_clients));
   const bool had_events = loop.turn(deadline);
-  // Each group handles all its new messages together. So even many requests need at most one write
-  // to each Raft log, and one send on each connection.
+  // Each Raft group now handles all its new messages in one go. This way, it needs at most one log
+  // write and one send per connection, no matter how many requests have arrived.
   const Time at = monotonic_now();
   port_->on_time(at);
   for (const auto& group : groups_) {
@@ -340,8 +343,8 @@ bool Server::turn() {
 // larger batch (net/server/batching.h).
 Time Server::deaf_until() const {
   Time until = kNever;
-  // Each Raft group may ask for a pause in reading from clients, but a pause affects the clients of
-  // all groups. So take the shortest, and no group delays another's clients.
+  // Each Raft group may ask the server to pause reading from clients. Use the shortest pause,
+  // because the pause applies to all groups, and one group must not delay the clients of another.
   for (const auto& group : groups_) until = std::min(until, group->deaf_until());
   return until;
 }
@@ -350,8 +353,9 @@ Time Server::deaf_until() const {
 // reading from clients is paused, returns `loop_`, which leaves out their sockets.
 Loop& Server::attended() { return monotonic_now() < deaf_until() ? loop_ : clients_loop_; }
 
-// Starts the disk syncs that the groups have asked for. Returns false if a sync blocked this thread
-// so long that a standby thread took over the event loop. The caller must then leave the loop.
+// Starts the disk syncs that the Raft groups have asked for. A sync may block this thread. If it
+// blocks for too long, a second thread continues the event loop in its place. This function then
+// returns false, and the caller must leave the loop.
 bool Server::sync() {
   // Several Raft groups may have a disk sync waiting, but this thread can execute only one at a
   // time. So keep one sync (any will do) for this thread, and pass the others to worker threads.

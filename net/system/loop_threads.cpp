@@ -28,8 +28,9 @@ void LoopThreads::drive(const std::function<bool()>& turn) {
   }
 }
 
-// Watches the other thread while it runs the event loop, and takes the loop over if that thread is
-// stuck. The caller calls this function again for as long as this thread is the standby.
+// One thread runs the event loop, while the other one calls this function over and over. The
+// function checks whether the loop's thread is stuck in a blocking call. If so, the calling thread
+// takes over the loop.
 void LoopThreads::stand_by(std::unique_lock<std::mutex>& lock) {
   standing_by_ = true;
   const uint64_t before = away_count_;
@@ -41,7 +42,8 @@ void LoopThreads::stand_by(std::unique_lock<std::mutex>& lock) {
     driver_ = std::this_thread::get_id();
     away_ = false;
   } else if (away_count_ == before) {
-    // No blocking call began during the wait. Sleep until one does, to avoid needless wake-ups.
+    // The event loop has not started any blocking call lately, so there is nothing to watch. Sleep
+    // until it starts one, instead of waking up periodically.
     sleeps_ = true;
     changed_.wait(lock, [&] { return ended_ || away_; });
     sleeps_ = false;

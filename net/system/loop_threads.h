@@ -32,9 +32,9 @@ class LoopThreads {
   // threads have finished.
   void run(const std::function<bool()>& turn);
 
-  // Executes a blocking call on this thread. Returns false if the call took so long that the other
-  // thread took over the event loop. The caller must then end its iteration without touching the
-  // loop's data.
+  // Lets the event loop make a blocking call, such as a disk sync. Normally returns true. Returns
+  // false if the call took so long that a second thread has taken over the loop. The loop's data
+  // then belongs to that thread, so the caller must return without touching it.
   // REQUIRES: called from the callback that was passed to run(), and may_block() returns true.
   bool block(const std::function<void()>& block);
   // Returns true if a second thread is ready to take over the event loop. Only then may the calling

@@ -353,8 +353,8 @@ void PosixDisk::finish(Call& call, DiskStatus status, bool tell) {
   bool more = false;
   {
     const std::lock_guard lock(mutex_);
-    // Setting `done` allows the next operation on the same file to start. So queue the status under
-    // the same lock, or that operation could finish and report its status first.
+    // Operations on the same file must report their results in order. The next one may start as
+    // soon as `done` is set, so queue this result and set `done` under the same lock.
     done_.push_back({call.token, status});
     call.done = true;
     while (!calls_.empty() && calls_.front().done) calls_.pop_front();

@@ -77,9 +77,9 @@ class PosixDisk final : public Disk, private Watcher {
 
   // Calls DiskClient::on_disk_done() for every completed operation. Returns false if there were
   // none.
-  //
-  // Call this after every step of the node that may have written something, because small writes do
-  // not wake the event loop.
+  // When a worker thread completes an operation, the event loop calls this function automatically.
+  // But small writes do not use a worker thread, so call it yourself after running code that may
+  // have written something.
   // REQUIRES: not called within DiskClient::on_disk_done().
   bool deliver();
 
@@ -98,12 +98,10 @@ class PosixDisk final : public Disk, private Watcher {
   // Lets a worker thread execute the held-back sync (see hold_syncs()).
   // REQUIRES: has_held_sync().
   void release_sync();
-  // Executes the sync that waits for a thread (see hold_syncs()) on the calling thread. The next
-  // deliver() reports whether it succeeded.
-  //
-  // Returns true if the caller still runs the event loop. If the sync takes too long, another
-  // thread takes over the loop, and the result is false.
-  // REQUIRES: has_held_sync() and threads.may_block(). The calling thread runs the event loop.
+  // Runs the pending disk sync on the calling thread instead of a worker thread. The next deliver()
+  // reports whether the sync succeeded.
+  // Returns false if the sync took so long that another thread has taken over the event loop.
+  // REQUIRES: called on the event loop's thread; has_held_sync() and threads.may_block() are true.
   bool sync_here(LoopThreads& threads);
   // Returns true if a disk operation has completed on the event loop's own thread, and has not been
   // reported yet. Such an operation does not wake the loop, so the caller must call deliver().
@@ -186,8 +184,8 @@ class PosixDisk final : public Disk, private Watcher {
   std::string synced_file_;    // the file of the last sync
   size_t unsynced_bytes_ = 0;  // how many bytes were written to synced_file_ since its last sync
   bool has_news_ = false;      // the return value of has_news()
-  // The completed disk operations whose results deliver() is passing to the DiskClient. This is a
-  // member and not a local variable, so that its memory is reused.
+  // A temporary buffer for the results that deliver() is currently reporting. It is a member so
+  // that its memory does not have to be allocated again for each call.
   std::vector<Done> delivering_;
   std::vector<std::thread> workers_;
 };

@@ -53,9 +53,9 @@ size_t ClientNetwork::index_of(NodeId node) const {
 // connect now. The caller must then drop its message.
 ClientNetwork::Link* ClientNetwork::open_link(NodeId to) {
   Link& link = links_[index_of(to)];
-  // Connecting to the node has failed, and the next flush() will tell the client that none of its
-  // pending requests arrived. Do not reconnect before then: a request could arrive, and make that
-  // report false.
+  // Do not reconnect until flush() has reported the failed connection to the client. That report
+  // says "none of your pending requests reached this node". It would be wrong if we had reconnected
+  // and sent a request in the meantime.
   if (link.broken) return nullptr;
   if (link.connection->is_open()) return &link;
   const Time now = monotonic_now();

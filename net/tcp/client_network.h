@@ -31,8 +31,9 @@ class ClientNetworkOwner {
   virtual void on_response(NodeId from, const ClientResponse& response) = 0;
   // Called when the connection to `node` has broken or could not be opened. Pending requests to
   // this node will never be answered.
-  // - `why`: an error message. Empty if the last attempt to connect was too recent to try again.
-  // - `maybe_arrived`: the node may have executed some of the pending requests.
+  // - `why`: an error message. Empty if the client did not even try to connect, because it must
+  //   pause between attempts.
+  // - `maybe_arrived`: true if the node may have executed some of the pending requests.
   virtual void on_node_broken(NodeId node, const std::string& why, bool maybe_arrived) = 0;
   // Called when a node sends a NetMessage, such as its status or its answer to an administrator's
   // command (see net/tcp/frame.h). Not called for the answer to the handshake.

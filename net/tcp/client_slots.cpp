@@ -43,8 +43,9 @@ ClientSlots::Room ClientSlots::find_room(Origin origin) const {
       std::max_element(holders_.begin(), holders_.end(), [](const auto& a, const auto& b) {
         return a.second.connections.size() < b.second.connections.size();
       });
-  // That address must have at least two connections more than the new client's address. Otherwise,
-  // two addresses with 5 and 4 connections could keep taking one from each other.
+  // Take a connection from the IP address with the most connections only if it has at least two
+  // more than the new client's address. Otherwise, two addresses with 5 and 4 connections could
+  // keep taking one from each other.
   if (most == holders_.end() || most->second.connections.size() < own_count + 2) return {};
   // To make room, evict a connection of the IP address that has the most. Choose the connection
   // that has been silent the longest.

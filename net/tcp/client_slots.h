@@ -46,9 +46,10 @@ class ClientSlots {
       : count_max_(count_max), per_origin_max_(per_origin_max) {}
 
   Room find_room(Origin origin) const;
-  // Gives a slot to the connection with the id `connection`, and fills in `slot`.
-  // REQUIRES: find_room(origin) has found room, and the caller has called leave() for the displaced
-  // connection, if any.
+  // Counts `connection` (a connection id) towards the limit on client connections, and stores its
+  // entry in `slot`.
+  // REQUIRES: find_room(origin) has found room. If it chose another connection to evict, the caller
+  // has already called leave() for that connection.
   void enter(uint64_t connection, Origin origin, Slot& slot);
   // Records that the connection was active just now.
   void touch(const Slot& slot);

@@ -396,9 +396,9 @@ void Connection::read_some() {
   const ssize_t received = stream_.receive(fd_, most, rest);
   const bool ended = received == 0 || (received < 0 && errno != EINTR && errno != EAGAIN);
   if (ended) return break_off(stream_.why_ended(received, "recv"));
-  // If the TLS handshake has just finished, report that the connection is established. Returning
-  // here discards the received bytes in `rest`, but there are none yet: the other side sends no
-  // data before it has received our first message.
+  // If the TLS handshake has just finished, report that the connection is established. It is safe
+  // to return without looking at `rest`: it is empty, because the other side sends no data until it
+  // gets our first message.
   if (!connected_ && !stream_.is_shaking_hands()) return on_established();
   if (rest.empty()) return;
   const bool in_place = in_.empty();

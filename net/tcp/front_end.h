@@ -23,7 +23,8 @@ class FrontEnd {
  public:
   virtual ~FrontEnd() = default;
 
-  // Returns the latest time at which the next step of the node must begin.
+  // The event loop sleeps while nothing happens. This function returns the time by which the loop
+  // must wake up and run the node again, for example because a client's request times out.
   virtual Time deadline() const = 0;
   // Passes the clients' requests to the node. Also handles this front end's timeouts that have
   // expired by `now`.

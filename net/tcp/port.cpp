@@ -17,8 +17,9 @@ constexpr size_t kStrangersMin = 128;
 // to make room for others. This is enough for real clients, because they send their handshake
 // immediately.
 constexpr Duration kStrangerTimeMin = milliseconds(20);
-// If too many connections have not sent their handshake yet, and all are too new to be closed, the
-// node stops accepting further connections for this long.
+// When too many connections are waiting for their handshake, the node closes the oldest to make
+// room. But if even the oldest has only just been opened, the node instead stops accepting
+// connections for this long.
 constexpr Duration kRoomRetry = milliseconds(10);
 // In one iteration of the event loop, the node reads about this many bytes from all clients
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
@@ -110,10 +111,12 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
   Inbound* inbound = find_inbound(envelope.to.value());
   if (inbound == nullptr || !inbound->connection->is_open()) return;
   if (!inbound->dirty && !dirty_.empty()) {
-    // The node has turned to a new client, so it is probably done with the previous one.
+    // Answers to the same client usually come in a row. This is the first answer for another
+    // client, so the previous client will probably get no more for now.
     const auto previous = inbound_.find(dirty_.back());
-    // If the previous client has many answers queued, send them now. That client can then work
-    // while the node answers the others.
+    // `previous` is the client that the node was answering before this one. If many answers are
+    // queued for it, send them now, so that it can process them while the node answers other
+    // clients.
     if (previous != inbound_.end() && previous->second.connection->queued_bytes() >= kEarlyBytes) {
       previous->second.connection->send_early();
     }
@@ -169,8 +172,8 @@ void Port::drop_doomed() {
   doomed_.clear();
 }
 
-// Disconnects a client if too many unread answers have piled up in its queue. The node tolerates
-// less from each client while the queues of all clients together use too much memory.
+// Disconnects a client if too many unread answers have piled up in its queue. A lower limit applies
+// while the queues of all clients together use too much memory.
 void Port::account(Inbound& inbound) {
   const size_t left = inbound.connection->queued_bytes();
   left_bytes_ += left - inbound.left_bytes;
@@ -217,8 +220,9 @@ void Port::mark_dirty(Inbound& inbound) {
   dirty_.push_back(inbound.connection->tag());
 }
 
-// Closes the connection, and leaves it to drop_doomed() to destroy `inbound` later. Destroying it
-// now would be unsafe, because the caller may be the Connection object inside `inbound`.
+// Closes the connection, but does not destroy `inbound` yet, because a method of
+// `inbound.connection` may still be running further up the call stack. drop_doomed() destroys it
+// later.
 void Port::doom(Inbound& inbound) {
   slots_.leave(inbound.slot);
   inbound.connection->close();
@@ -320,8 +324,9 @@ void Port::limit_member(NodeId member, uint64_t group_id) {
   Inbound* oldest = nullptr;
   for (auto& [endpoint, inbound] : inbound_) {
     if (!inbound.greeted || inbound.peer != member || !inbound.connection->is_open()) continue;
-    // Consider only this group's connections, so that an attacker in one group cannot close those
-    // of another.
+    // When a peer has too many connections, its oldest one is closed. Apply this limit to each Raft
+    // group separately. Otherwise, an attacker who poses as the peer in one group could push out
+    // the real peer's connections in other groups.
     if (!inbound.senders.contains(group_id)) continue;
     ++count;
     if (oldest == nullptr || endpoint < oldest->connection->tag()) oldest = &inbound;
@@ -380,8 +385,9 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
   const NodeId peer(hello.node_id());
   Verdict verdict{net::REFUSAL_CERTIFICATE, certificate_error(stream, hello)};
   if (verdict.error.empty()) verdict = judge(hello);
-  // Report the verdict to the group, unless the sender names another cluster or an unknown group.
-  // Such a sender could be mistaken for a real peer with the same id.
+  // Tell the Raft group whether this node accepted or refused the peer, but only if the handshake
+  // names our cluster and one of our groups. Otherwise, refusing node 2 of another cluster would
+  // look like a problem with our own node 2.
   if (peer != kNoNode && hello.cluster_id() == cluster_id_ && users_.contains(group_id)) {
     users_.at(group_id)->on_judged(peer, verdict);
   }
@@ -402,8 +408,8 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
     // The node has no room for another client, but an administrator must still get through. So mark
     // the connection: it may send one more message, in case that is an administrator's command.
     inbound.without_slot = true;
-    // The node is full, and would answer only an administrator's command. This client has announced
-    // reads or writes instead, and sends nothing until its handshake is answered. So refuse it now.
+    // The node has too many clients, and serves only administrators now. This client has said that
+    // it wants to send ordinary requests, and it is waiting for our reply. So refuse it right away.
     if (hello.has_requests()) refuse_without_slot(inbound, group_id);
     return;
   }
@@ -438,11 +444,12 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
-  // Several Raft groups can share a connection, each with its own handshake. So after one group is
-  // refused, another may still be accepted. If none is accepted in time, on_time() closes the
-  // connection.
+  // A peer sends one handshake for each Raft group that shares this connection. This node has
+  // refused one of them, but may still accept a later one. If it accepts none in time, on_time()
+  // closes the connection.
   const bool may_get_more = !inbound.greeted && ++inbound.refused_count < kGroupsMax;
-  // A refusal ends the connection, unless another group uses it or may still do so.
+  // Keep the connection open if another Raft group is using it, or if another group's handshake may
+  // still arrive. Otherwise, close it after sending the refusal.
   if (inbound.is_shared && (!inbound.senders.empty() || may_get_more)) return;
   inbound.last_words = true;
   inbound.connection->stop_reading();
@@ -521,9 +528,9 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   slots_.touch(inbound.slot);
   const auto found = inbound.senders.find(group_id);
   const bool is_accepted = found != inbound.senders.end();
-  // Several Raft groups share this connection, and this message's group does not accept the peer,
-  // perhaps only since a moment ago. Drop the message, but keep the connection for the other
-  // groups.
+  // The message is for a Raft group that does not accept this peer. Drop it, but keep the
+  // connection open, because other groups share it. The peer may simply not know yet that it is no
+  // longer accepted.
   if (!is_accepted && inbound.greeted && inbound.is_shared) return;
   const bool request = std::holds_alternative<ClientRequest>(envelope.message);
   const bool fits =

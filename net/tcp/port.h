@@ -165,10 +165,10 @@ class Port final : private ConnectionOwner {
   // how many incoming connections had messages queued.
   size_t flush();
 
-  // Returns a connection to `route` for the Raft group `group_id`, and opens one if necessary. Sets
-  // `error` if opening fails immediately.
-  //
-  // The group must call leave(), even after an error. The result is valid until then.
+  // Returns a connection to the peer that `route` describes, for use by the Raft group `group_id`.
+  // Opens a new connection if there is none to share. Sets `error` if that fails immediately.
+  // The returned reference is valid until the group calls leave(). The group must call leave() even
+  // after an error.
   Outbound& join(uint64_t group_id, const PortUser::Route& route, std::string& error);
   // Says that the Raft group `group_id` no longer needs the connection `outbound`. Several groups
   // can share a connection, so it is closed only when none of them needs it.
@@ -184,8 +184,9 @@ class Port final : private ConnectionOwner {
   void dismiss(uint64_t group_id, NodeId peer);
   // Returns true if `peer` has an open connection to this node.
   bool has_inbound(NodeId peer) const;
-  // Gives priority to later TLS handshakes from the IP address of `connection`. Call this once the
-  // peer has been accepted.
+  // Remembers that the IP address of `connection` belongs to a peer, so that future TLS handshakes
+  // from this address need not wait behind those of clients. Call this once the peer has been
+  // accepted.
   void prefer(const Connection& connection);
   // Returns a new Endpoint, which is a number that identifies a client in messages. No present or
   // future client connection gets the same number.
@@ -208,9 +209,9 @@ class Port final : private ConnectionOwner {
     std::unique_ptr<Connection> connection;
     bool greeted = false;  // a handshake was accepted
     NodeId peer;           // after the handshake: the peer; kNoNode if it is a client
-    // Maps the id of a Raft group to what that group knows about the other end of this connection.
-    // Several groups can share one connection. Each group gets its entry when it accepts a
-    // handshake.
+    // Several Raft groups can share this connection, and each needs its own handshake. This map has
+    // one entry for each group that has accepted a handshake. The key is the group's id, and the
+    // value says who sent the handshake.
     std::map<uint64_t, Sender> senders;
     bool is_shared = false;    // the other side is a node with several groups
     size_t refused_count = 0;  // how many handshakes were refused

@@ -185,8 +185,9 @@ void Transport::add_peer(NodeId id) {
 }
 
 void Transport::set_members(MemberList list) {
-  // Until the members first change, handshakes check that both nodes list the same voters. Turn
-  // this check off now: nodes learn of a change at different times, so their lists may differ.
+  // In a new group, a node refuses peers whose list of voters differs from its own `voters_`. After
+  // a membership change, such differences are normal, because nodes learn of the change at
+  // different times. So clear the list, which turns the check off.
   voters_.clear();
   if (list.members.empty()) {
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});
@@ -228,9 +229,9 @@ MemberList Transport::members_outside_log(const MemberList& in_log) const {
   return list;
 }
 
-// Called when a list of the group's members has changed. This node keeps its own list, and also the
-// lists that its peers report. The function disconnects each peer that no longer appears in any
-// list, or whose address has changed.
+// Disconnects each peer that is no longer a member, or whose address has changed. A peer counts as
+// a member if this node or another node lists it. Called whenever one of these member lists
+// changes.
 void Transport::update_peers() {
   const std::vector<Member>& members = lists_.own().members;
   for (Peer& peer : peers_) {
@@ -302,9 +303,9 @@ Transport::Peer* Transport::find_peer(NodeId id) {
 // unexpected id suggests that the peer has lost its disk, and with it its votes. `was_added` is
 // true if the peer is not an original member.
 bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
-  // This node may have missed a change of members, so it also consults the member lists that other
-  // nodes report. Any one source may vouch for the peer, so a forged list cannot lock it out (see
-  // core/raft/member_lists.h).
+  // The peer may have been added while this node was down, so also look in the member lists that
+  // other nodes have sent. These lists could be forged, so they can only make this node accept a
+  // peer, never refuse one (see core/raft/member_lists.h).
   return node_file_.accepts(peer, directory_id, was_added) || lists_.contains(peer, directory_id);
 }
 
@@ -421,13 +422,14 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
 
 // Returns the time at which this node gives up its current attempt to connect to `peer`.
 Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
-  // Several Raft groups may share this connection, and each sends its own handshake. Once the peer
-  // has accepted one handshake, the connection is known to work, so never give it up. This group's
-  // handshake may just be queued behind large messages.
+  // Do not time out if the peer has accepted a handshake from any Raft group that shares this
+  // connection. The connection clearly works, and our own handshake may just be queued behind large
+  // messages.
   if (link.ready || link.outbound->greeted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
-    // An attacker may have reported a host name whose DNS lookup never ends. So time out if the
-    // peer has other addresses to try. Otherwise keep waiting, because the lookup may just be slow.
+    // This node learns some of the peer's addresses from other nodes. A malicious node could send a
+    // host name whose DNS lookup hangs, to keep us from trying the real address. So the lookup has
+    // a timeout, unless there is no other address to try.
     return addresses_of(peer).size() == 1 ? kNever
                                           : link.outbound->connection->begun_at() + kLookupTimeout;
   }
@@ -449,9 +451,8 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   may_be_known_ |= std::exchange(link.asked, false);
   // The time between the attempts doubles with each failure (exponential backoff).
   const uint64_t doublings = std::min<uint64_t>(link.failure_count, 10);
-  // Count a failed attempt to connect. This also makes connect() try the peer's next address. So do
-  // not count it if the next attempt should go to the same address, this time without TLS
-  // (`plain_next`).
+  // Count the failed attempt, which makes connect() move on to the peer's next address. The
+  // exception is `plain_next`: TLS has failed, and we want to retry the same address without TLS.
   if (!was_ready && !link.plain_next) ++link.failure_count;
   const Duration interval = std::min(kRetryMin * (int64_t{1} << doublings), kRetryMax);
   // Each node shifts its retry times by a random offset, so that a restarted peer is not contacted
@@ -499,9 +500,9 @@ net::Hello Transport::hello_to(const Peer& peer) const {
   hello.set_group(config_.group);
   hello.set_kind(config_.kind);
   hello.set_node_id(config_.identity.node_id.value());
-  // Without TLS, the directory id acts as this node's password, so any program that listens at the
-  // peer's address can learn it and pose as this node. With TLS, the receiver's certificate was
-  // already checked.
+  // Warning: without TLS, this id is the node's only proof of identity. Any program that listens at
+  // the peer's address receives it, and can then pose as this node. With TLS, sending it is safe,
+  // because we have already checked the receiver's certificate.
   hello.set_directory_id(config_.identity.directory_id);
   hello.set_wanted_node_id(peer.id.value());
   for (const uint64_t voter : voters_) hello.add_voters(voter);
@@ -534,8 +535,9 @@ void Transport::on_outbound_broken(Outbound& outbound, const std::string& why) {
   const TlsTrouble trouble = outbound.connection->tls_trouble();
   link.plain_next = port_.config().allows_plain && trouble != TlsTrouble::kNone;
   if (trouble != TlsTrouble::kNone) link.certificate_failed = trouble == TlsTrouble::kCertificate;
-  // If either side rejected the other's TLS certificate, the peer never received this node's Hello.
-  // So stop counting the Hello as sent: the peer cannot have stored this node's identity from it.
+  // `asked` means that the peer may have received our Hello, and stored this node's identity from
+  // it. Clear the flag if a TLS certificate was rejected, because the Hello then never reached the
+  // peer.
   if (trouble == TlsTrouble::kCertificate) link.asked = false;
   fail_link(peer, link, why);
 }
@@ -554,7 +556,8 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     const std::string error = fmt::format("node {} at {} refuses: {}", peer.id.value(),
                                           link.address, refusal_text(hello_to(peer), refusal));
     fail_link(peer, link, error);
-    // A refusal may shut this node down, so it counts only if it comes from a listed member.
+    // Report the refused handshake only if the peer is in this node's own list of members. The
+    // report may shut this node down, and outsiders must not be able to cause that.
     if (peer.is_member) owner_.on_refused(refusal, error);
     return;
   }
@@ -574,8 +577,9 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     fail_link(peer, link, error);
     return;
   }
-  // The peer says how many log writes this node once reported to it. A false count could fake a
-  // loss of entries, so check the signature that this node attached to its report.
+  // We regularly send our peers a signed count of our log writes, and the peer has now sent the
+  // last one back. If it is higher than our current count, we have lost entries and must stop.
+  // Check the signature, so that a lying peer cannot make us stop.
   if (node_file_.is_proven(reply.known_batch(), reply.known_batch_proof())) {
     known_batch_ = std::max(known_batch_, reply.known_batch());
   }
@@ -613,8 +617,9 @@ size_t Transport::refusing_count() const {
 }
 
 bool Transport::may_be_known() const {
-  // A peer stores the id of this node's data directory when it accepts this node's handshake. That
-  // may also have happened if a handshake is unanswered, because the answer can get lost.
+  // Returns true if some peer may have stored the id of this node's data directory. A peer does so
+  // when it accepts our handshake. Unanswered handshakes (`asked`) count too, because the peer's
+  // answer may have been lost.
   return may_be_known_ || std::any_of(peers_.begin(), peers_.end(), [](const Peer& peer) {
            return std::any_of(std::begin(peer.lanes), std::end(peer.lanes),
                               [](const Link& link) { return link.asked; });
@@ -640,8 +645,9 @@ std::string Transport::permission_error(const Sender& sender, NativeCommand comm
   return error;
 }
 
-// Returns the IP address whose quota of sessions and idempotency keys applies to this client.
-// Returns 0 (no quota) for an administrator with a certificate.
+// Sessions and idempotency keys are limited per IP address. Returns the client's IP address for
+// this purpose, or the special value 0 if the client is exempt. Only administrators with a
+// certificate are exempt.
 Origin Transport::limited_origin(const Sender& sender) {
   const Connection& connection = *sender.connection;
   const bool exempt = connection.stream().has_tls() && sender.permission == Permission::kAdminister;
@@ -668,12 +674,12 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   return error;
 }
 
-// Completes begin_session(), which replaces the sender of a request to open a session with a
-// temporary id. If `answer` is addressed to such an id, puts the client's id back. Otherwise, does
-// nothing.
+// If `answer` replies to a request to open a session, readdresses it to the client that asked. This
+// is needed because begin_session() gave the request a temporary sender id. Other answers are left
+// unchanged.
 void Transport::end_session(Envelope& answer) {
-  // Only answers to requests that open a session are found here: each such request was given a
-  // unique sender id, which is its key in `openings_`.
+  // Check whether this is the answer to a request to open a session. If so, its recipient is listed
+  // in `openings_`.
   const auto opening = openings_.find(answer.to.value());
   const auto* response = std::get_if<ClientResponse>(&answer.message);
   if (opening == openings_.end() || response == nullptr) return;
@@ -792,9 +798,9 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
 }
 
 void Transport::on_frame(const Sender& sender, Envelope& envelope) {
-  // Drop votes and acknowledgements unless the sender is a listed member with the right data
-  // directory. Otherwise, Raft could mistake a replacement with an empty disk for the old node that
-  // had the same id (see core/raft/replaced.h).
+  // Ignore votes and acknowledgements from a newly added node until it appears in our member list.
+  // It may have replaced a lost node with the same id, and Raft must not mistake the new, empty
+  // node for the old one (see core/raft/replaced.h).
   const bool is_void = counts_for_quorum(envelope.message) &&
                        !lists_.is_listed(sender.peer, sender.directory_id, sender.was_added);
   if (is_void) return;
@@ -866,8 +872,8 @@ void Transport::add_status(net::Status& status) const {
     out.set_address(addresses_of(peer).front());
     out.set_connected(peer.lanes[kControl].ready && peer.lanes[kBulk].ready);
     out.set_error(peer.error);
-    // Report why this node last refused a handshake with this peer's id. Skip this if the real peer
-    // is connected, because the refused handshake must then have come from an impostor.
+    // If the peer is not connected, report why this node refused its last handshake. If the peer is
+    // connected, leave that out, because the refused handshake must have come from an impostor.
     if (!out.connected()) out.set_refused_because(peer.refused_because);
     out.set_dropped_messages(peer.dropped_count);
     for (const Link& link : peer.lanes) {

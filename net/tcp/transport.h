@@ -148,9 +148,10 @@ class Transport final : public Network, private PortUser {
   // Tells all peers the number of this node's latest log write. If this node is ever restored from
   // an old backup, they can then warn it that writes are missing.
   void tell_progress(uint64_t batch);
-  // Each node numbers the writes (batches) to its log, and reports the numbers to its peers.
-  // Returns this node's highest number that a peer remembers, or 0 if there is none. If the log
-  // ends before that batch, it has lost data.
+  // Lets this node detect that it has lost log data. The node numbers its log writes (batches) and
+  // tells its peers the latest number. This function returns the highest number that the peers have
+  // reported back, or 0 if none has. If that is 100, but the log ends at batch 90, ten batches were
+  // lost.
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.
@@ -162,8 +163,9 @@ class Transport final : public Network, private PortUser {
   // wrong cluster name. A refusal because the peer has too many connections is temporary, and is
   // not counted.
   size_t refusing_count() const;
-  // Returns true if a peer may have stored the id of this node's data directory. The id must then
-  // not change, or that peer would refuse this node.
+  // Returns true if a peer may already know the random id that identifies this node's data
+  // directory. In that case, keep the id. If it changed, the peer would conclude that this node's
+  // disk was wiped, and refuse its connections.
   bool may_be_known() const;
   // Returns the newest protocol version that all members of the group understand. The leader must
   // not write log entries that need a newer version. A member that this node has not reached yet is
@@ -177,8 +179,8 @@ class Transport final : public Network, private PortUser {
   std::string redis_address(NodeId node) const;
 
  private:
-  // This Raft group's state for one of the two connections to a peer. All groups in the process
-  // share the connection, but each makes its own handshake on it.
+  // The state of one connection to a peer, as one Raft group sees it. All groups in the process
+  // share the connection, but each group does its own handshake, and therefore has its own Link.
   struct Link {
     Outbound* outbound = nullptr;  // null: the group is neither connected nor connecting
     bool was_refused = false;      // at the last attempt, no process listened at the address
@@ -198,8 +200,8 @@ class Transport final : public Network, private PortUser {
   };
   struct Peer {
     NodeId id;
-    // False if the peer was removed, so that this element of peers_ can be reused. Elements are
-    // never erased, because a caller may still hold a reference.
+    // False if this slot is free for reuse, because its peer was removed. We mark the slot instead
+    // of erasing it, because a caller may still hold a reference to it.
     bool is_known = false;
     // True if the peer is in this node's own list of members. If only other nodes list the peer,
     // this node still talks to it, but trusts it less.
@@ -213,7 +215,8 @@ class Transport final : public Network, private PortUser {
     // An error message that says why there is no connection to the peer. Empty if there is a
     // connection, or if this node has not tried to connect yet.
     std::string error;
-    // Why this node has refused the last handshake of the peer. Empty if it has accepted it.
+    // The reason why this node refused the peer's most recent handshake. Empty if that handshake
+    // was accepted.
     std::string refused_because;
     uint64_t dropped_count = 0;  // dropped messages to this peer
   };
@@ -261,9 +264,9 @@ class Transport final : public Network, private PortUser {
   Port& port_;
   const TransportConfig config_;
   const GroupId group_;
-  // The sorted node ids from --peers. A connecting peer must have the same list, unless either list
-  // is empty. set_members() clears voters_, because nodes may rightly disagree after a change of
-  // members.
+  // The ids of the voters given in --peers, sorted. This node refuses a peer that has a different
+  // list, unless either list is empty. Once the group's members change, this list is cleared to
+  // turn the check off, because nodes learn of the change at different times.
   std::vector<uint64_t> voters_;
   NodeFile& node_file_;
   TransportOwner& owner_;
@@ -279,8 +282,8 @@ class Transport final : public Network, private PortUser {
     Endpoint client;
     Origin origin;
   };
-  // The unanswered requests to open a session. The key is the temporary sender id that
-  // begin_session() gave the request.
+  // The requests to open a session that are still waiting for an answer. Each request gets a unique
+  // id, which is its key here. The answer comes back addressed to that id.
   std::unordered_map<uint64_t, Opening> openings_;
   bool may_be_known_ = false;
   uint64_t known_batch_ = 0;

@@ -27,7 +27,8 @@ struct Part {
   uint64_t states_visited = 0;
 };
 
-// Decides for each counter of a history whether the answers to the clients can be correct.
+// Checks whether the clients got correct answers, that is, whether the history is linearizable.
+// Each counter is checked separately.
 class Judge {
  public:
   Judge(const History& history, const CheckOptions& options, const ForEach& for_each)
@@ -91,8 +92,8 @@ class Judge {
     return part.answer != Answer::kViolation;
   }
 
-  // Called when a counter has been checked. Tells the progress callback how many of the counter's
-  // operations have not been reported to it yet, so that the progress display ends at exactly 100%.
+  // Call this after checking a counter. It reports all remaining operations on that counter as
+  // done, so that the progress display ends at exactly 100%.
   void report_rest(size_t counter, const checker::Budget& budget) const {
     if (!options_.on_progress) return;
     const uint64_t op_count = grouping_.starts[counter + 1] - grouping_.starts[counter];
@@ -105,7 +106,8 @@ class Judge {
       Part& part = parts_[counter];
       result_.states_visited += part.states_visited;
       if (part.answer == Answer::kViolation) {
-        // Stop here, because the later counters may not have been checked at all.
+        // Report the first violation and stop. The checker may skip the remaining counters once it
+        // finds a violation, so their results cannot be trusted.
         note(CheckResult::Verdict::kViolation, part.why);
         return false;
       }

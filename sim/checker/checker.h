@@ -61,8 +61,9 @@ struct CheckResult {
   // kFailed are not included: they certainly had no effect, and their answers say nothing about the
   // counter.
   uint64_t op_count = 0;
-  // The number of unanswered operations that the checker assumed to have taken effect. They are
-  // part of `linearization`. The number is 0 unless the verdict is kOk.
+  // If an operation got no answer, it may or may not have taken effect. This is the number of such
+  // operations that the checker counted as executed, and so included in `linearization`. Always 0
+  // unless the verdict is kOk.
   uint64_t unknown_used_count = 0;
   // The number of unanswered increments that the checker did not need to explain the history. A
   // high number can hide bugs, because the checker can blame a wrong value on one of these
@@ -72,24 +73,24 @@ struct CheckResult {
   // Explains why the verdict is not kOk. The text names the counter, the operations involved, and
   // their times. Empty if the verdict is kOk.
   std::string reason;
-  // The operations that `reason` is about, as positions in the history.
+  // If the verdict is not kOk, this lists the operations to look at, such as a read that returned
+  // an impossible value. Each operation is given by its index in the history (the list of all
+  // recorded operations).
   std::vector<size_t> culprits;
-  // True if the answers to the operations in `culprits` prove the violation on their own. False if
-  // `culprits` only shows where the violation became visible.
-  //
-  // "On their own" means that the violation remains if all other increments count as unanswered,
-  // and all other reads and rejected increments are removed.
+  // True if the operations in `culprits` are enough to prove the violation, as when two increments
+  // by 1 both returned 5. The proof then needs no other answer, and holds whether or not the other
+  // increments took effect. False if these operations only show where the violation was noticed.
   bool culprits_contradict = false;
-  // The proof of a kOk verdict: the operations that took effect, in an order that explains all
-  // answers. Empty for other verdicts.
-  //
-  // Each element is a position in the history. The elements are grouped by counter, in the order in
-  // which the counters first appear.
+  // The operations that took effect, as indexes into the history. Executing them in this order
+  // gives every answer that the clients got, which proves the verdict kOk. Empty for other
+  // verdicts. The list has all operations on the history's first counter, then all on its second
+  // counter, and so on.
   std::vector<uint32_t> linearization;
 };
 
-// Does part `number` of a larger job, counted from 0. Returns false if the later parts can be
-// skipped, for example because this part has found a violation.
+// The checker splits its work into tasks, one per counter, and numbers them from 0. Calling a Task
+// runs the task with the given number. A result of false means that tasks with higher numbers can
+// be skipped, for example because a violation was found.
 using Task = std::function<bool(size_t number)>;
 // Runs task(0) to task(count - 1), in any order and on any threads, and waits for them to finish.
 //
@@ -101,13 +102,13 @@ using ForEach = std::function<void(size_t count, const Task& task)>;
 // returns false.
 void for_each_in_order(size_t count, const Task& task);
 
-// Decides whether `history` is linearizable.
-//
-// `for_each` runs one task per counter. Pass a parallel version to use several threads; the result
-// stays the same.
-//
-// REQUIRES: validate_history(history) returns an empty string; options.max_clock_error_ns >= 0; the
-// history has fewer than 2^32 - 1 operations.
+// Checks whether `history` is linearizable. By default, the counters are checked one after another.
+// To check them on several threads, pass a `for_each` that runs its tasks in parallel. The result
+// is the same.
+// REQUIRES:
+// - validate_history(history) returns an empty string.
+// - options.max_clock_error_ns >= 0.
+// - The history has fewer than 2^32 - 1 operations.
 CheckResult check_history(const History& history, const CheckOptions& options,
                           const ForEach& for_each = for_each_in_order);
 

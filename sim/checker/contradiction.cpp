@@ -60,8 +60,9 @@ class ContradictionFinder {
   // REQUIRES: `kept` is sorted.
   bool contradict(const std::vector<uint32_t>& kept) {
     if (kept.empty() || states_left_ == 0) return false;
-    // Check a copy of the history in which only the operations in `kept` have answers. If this copy
-    // is not linearizable, these answers must be to blame.
+    // We want to know whether the answers to the operations in `kept` contradict each other. So
+    // pretend that no other operation was ever answered, and check whether that history is
+    // linearizable.
     weaken(kept);
     CheckOptions options;
     options.budget = std::min(states_left_, kStatesPerTryMax);
@@ -87,15 +88,17 @@ class ContradictionFinder {
   void pay(const Budget& budget) {
     constexpr uint64_t kOpsPerState = 16;
     const uint64_t op_count = weaker_.completed.size() + weaker_.ambiguous.size();
-    // Each state that the check visits takes longer if there are many unanswered increments. So
-    // charge more per state in that case.
+    // Unanswered (ambiguous) increments slow down every step of the search. So the more there are,
+    // the more each step counts towards the limit on work.
     const uint64_t weight = 1 + weaker_.ambiguous.size() / kOpsPerState;
     const uint64_t cost = 10 + op_count / kOpsPerState + budget.spent_count() * weight;
     states_left_ -= std::min(states_left_, cost);
   }
 
-  // Builds weaker_, a copy of the history in which only the operations in `kept` have answers.
-  // Other reads and rejected increments are left out, because they do not change the counter.
+  // Stores a simplified copy of the history in weaker_. The operations in `kept` are copied with
+  // their answers. Of the operations that are not in `kept`:
+  // - Successful increments lose their answers, so they may or may not have taken effect.
+  // - Reads and rejected increments are dropped, because they do not change the counter.
   void weaken(const std::vector<uint32_t>& kept) {
     weaker_.clear();
     weaker_.history = ops_.history;
@@ -116,11 +119,13 @@ class ContradictionFinder {
       weaker_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // Add the other successful increments as unanswered ones, which may or may not have taken
-    // effect.
+    // Only the operations in `kept` keep their answers. We cannot simply drop the remaining
+    // successful increments, because correct counter values would then look wrong. So add them as
+    // if they had timed out, which means that they may or may not have taken effect.
     for (const Completed& op : ops_.completed) {
-      // An increment that was invoked after all operations in `kept` had returned came too late to
-      // matter.
+      // `ret_max` is the time by which all the operations that we are checking had returned. An
+      // increment that was invoked after that time cannot have changed their results, so leave it
+      // out.
       if (!op.is_increment() || op.invoke > ret_max || is_kept(op.index)) continue;
       const Operation& whole = (*ops_.history)[op.index];
       weaker_.ambiguous.push_back({.delta = whole.delta,

@@ -58,8 +58,9 @@ constexpr uint32_t kNoNode = ~uint32_t{0};
 // charged this much against the checker's memory limit.
 constexpr uint64_t kHeightBytes = 128;
 
-// All unanswered increments that have the same delta. They are interchangeable, so the checker uses
-// them oldest first, and only has to count how many it has used.
+// All increments that have the same delta and whose outcome is unknown. If five increments by 1
+// timed out and the counter rose by 2, any two of them could be the cause. The checker always picks
+// the oldest, so it only has to count how many it has picked.
 struct Level {
   uint64_t delta = 0;
   uint32_t released_count = 0;    // how many were invoked by the current stage's time limit
@@ -71,8 +72,9 @@ std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
   std::vector<uint64_t> deltas;
   constexpr size_t kFew = 16;
   for (const PoolOp& op : pool) {
-    // Skip most duplicates right away, so that there is less to sort. For speed, compare only with
-    // the first kFew deltas: there are rarely more distinct ones.
+    // Skip this delta if it is already in `deltas`, so that there is less to sort later. To keep
+    // this test fast, search only the first kFew elements. There are rarely more distinct deltas
+    // than that.
     const size_t known = std::min(deltas.size(), kFew);
     if (std::find(deltas.begin(), deltas.begin() + static_cast<ptrdiff_t>(known), op.delta) ==
         deltas.begin() + static_cast<ptrdiff_t>(known)) {
@@ -109,9 +111,9 @@ class ChainFiller {
         if (!expand(node, s)) return Answer::kUndecided;
       }
       if (by_height_.empty()) return Answer::kViolation;
-      // Carry the partial results for every counter value (height) into the next round. If we only
-      // know that the counter reached "at least 7", both 7 and 10 may be right until later
-      // operations decide.
+      // Continue the search from every counter value (height) that is still possible. For example,
+      // if we only know that the counter reached at least 7, it may be at 7 or at 10. Only later
+      // operations can show which is right.
       frontier_.clear();
       for (const auto& [height, nodes] : by_height_) {
         if (!budget_.make_room(frontier_, nodes.size())) return Answer::kUndecided;
@@ -123,9 +125,9 @@ class ChainFiller {
   }
 
  private:
-  // A partial solution, which explains the counter's history up to some point. For example: "the
-  // counter got to 8 because two unanswered increments by 1 took effect". The increments themselves
-  // are recorded in the table used_.
+  // A node of the search tree. It is a guess at which unanswered increments took effect up to some
+  // point in the history, such as "two increments by 1 took the counter from 6 to 8". The guessed
+  // increments are stored separately, in used_.
   struct Node {
     uint32_t parent;  // the shorter solution that this one extends, as an index into nodes_
     uint32_t stage;   // how far this solution gets, as an index into stages_
@@ -140,8 +142,9 @@ class ChainFiller {
 
   uint32_t* used_by(uint32_t node) { return used_.data() + size_t{node} * levels_.size(); }
 
-  // Marks all increments that were invoked at or before the time `limit` as available. The caller
-  // is looking for increments that took effect by that time, so later ones are of no use yet.
+  // Lets the search choose from all increments that were invoked at or before the time `limit`.
+  // Later increments stay excluded for now, because they cannot have changed the counter by that
+  // time.
   void release(int64_t limit) {
     while (released_ < pool_.size() && pool_[released_].invoke <= limit) {
       ++level_of(pool_[released_].delta).released_count;
@@ -154,16 +157,16 @@ class ChainFiller {
     by_height_.clear();
   }
 
-  // Returns true if the search can skip the requirement stages_[s], because meeting the next
-  // requirement also meets this one. For example, a counter that reaches 8 in time has also reached
-  // "at least 5".
+  // A stage is a requirement such as "the counter reaches at least 5 by time 10". Returns true if
+  // stage `s` can be skipped, because any solution for the next stage also satisfies stage `s`.
   bool is_implied_by_next(uint32_t s) const {
-    // Each stage requires the counter to reach some value. If two stages differ in `item`, a
-    // successful operation lies between them, so the later stage cannot stand in for the earlier
-    // one.
+    // A stage can be skipped only if there is a next stage, and no successful operation lies
+    // between the two. `item` counts the successful operations before a stage, so it must be the
+    // same for both.
     if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
-    // "Reach 8 by time 20" implies "reach 5 by time 10" if no increment was invoked between these
-    // times. All increments that lead to 8 can then have taken effect by time 10.
+    // Suppose that the counter must reach 5 by time 10, and 8 by time 20. If no increment was
+    // invoked between 10 and 20, the increments that bring it to 8 were all invoked by time 10.
+    // They can all have taken effect by then, so the first requirement needs no check of its own.
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
   }
 
@@ -195,9 +198,9 @@ class ChainFiller {
     return true;
   }
 
-  // Tries to extend the partial solution `node` with unanswered increments that raise the counter
-  // from `from` by exactly `amount`. Returns false only if the search has run out of steps or
-  // memory.
+  // Looks for unanswered increments that raise the counter from `from` by exactly `amount`, and
+  // tries to add them to the search tree as a child of `node`. Finding none is not an error: the
+  // function returns false only if the search has run out of steps or memory.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
     if (!budget_.spend() || !budget_.make_room(used_, levels_.size()) ||
         !budget_.make_room(nodes_, 1)) {
@@ -209,8 +212,8 @@ class ChainFiller {
     uint64_t rest = amount;
     // Pick the largest increments first: for 12, prefer 10 + 1 + 1 to twelve increments by 1.
     for (size_t k = levels_.size(); k-- > 0 && rest > 0;) {
-      // An increment takes effect only once, so subtract those that `candidate` already uses to
-      // explain earlier changes of the counter.
+      // Count the increments with this delta that are still available. An increment can take effect
+      // only once, so subtract the ones that `candidate` has already used.
       const uint64_t left = levels_[k].released_count - used_by(candidate)[k];
       const uint64_t taken = std::min(left, rest / levels_[k].delta);
       used_by(candidate)[k] += static_cast<uint32_t>(taken);
@@ -235,16 +238,17 @@ class ChainFiller {
     return budget_.spend(comparison_count / kComparisonsPerState);
   }
 
-  // `candidate` and `others` are ways to reach the same counter value, as indexes into nodes_. A
-  // way is better if it saves more small increments for later. Adds `candidate` to `others` and
-  // returns true, unless one of them is at least as good.
+  // There can be several ways to reach the same counter value. One increment by 10 is better than
+  // ten increments by 1, because the small ones stay available for later. `others` lists the best
+  // ways found so far, as indexes into nodes_. If none is as good as `candidate`, adds `candidate`
+  // to the list and returns true.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
-      // This early return leaves `others` intact. If the loop had already removed an element as
-      // worse than `candidate`, that element would be worse than `other` too. But the list never
-      // holds an element together with a better one.
+      // It is safe to return in the middle of the loop, because nothing has been removed from the
+      // list yet. Any solution that `candidate` beats is also beaten by `other`, so it was already
+      // discarded before this call.
       if (leaves_finer(other, candidate)) return false;
       // Remove the solutions that are worse than `candidate`.
       if (!leaves_finer(candidate, other)) others[kept++] = other;
@@ -289,9 +293,9 @@ class ChainFiller {
       }
       filling.ends[nodes_[path[i]].stage] = static_cast<uint32_t>(filling.ops.size());
     }
-    // filling.ends[s] counts the increments that the stages 0 to s use together. The count is still
-    // 0 for a stage that run() skipped. Such a stage adds no increments, so copy the previous
-    // count.
+    // filling.ends holds a running total of the increments used, with one entry per step (stage) of
+    // the search. The entries for skipped steps are still 0. Fill them in with the previous total:
+    // for example, {2, 0, 3} becomes {2, 2, 3}.
     for (size_t s = 1; s < stages_.size(); ++s) {
       filling.ends[s] = std::max(filling.ends[s], filling.ends[s - 1]);
     }
@@ -303,12 +307,13 @@ class ChainFiller {
   std::vector<Level> levels_;
   size_t released_ = 0;
   std::vector<Node> nodes_;  // element 0 is the starting point, which uses no increments
-  // Counts the increments that the search assumes to have taken effect. In this table, which is
-  // stored row by row, row n and column k say how many increments by levels_[k].delta the search
-  // node nodes_[n] uses.
+  // A table, stored row by row, with one row for each node of the search tree and one column for
+  // each delta. If the deltas are 1 and 10, the row {3, 2} means that the node assumes that three
+  // increments by 1 and two increments by 10 took effect.
   std::vector<uint32_t> used_;
-  // The leaves of the search tree that run() extends next, as indexes into nodes_. Each leaf is a
-  // choice of unanswered increments that accounts for all counter values examined so far.
+  // An increment that got no answer may or may not have taken effect, so the search follows several
+  // possibilities at once. These are the possibilities that still fit the counter values seen so
+  // far. The next step of the search extends each of them. Each element is an index into nodes_.
   std::vector<uint32_t> frontier_;
   // The new partial solutions that will replace those in frontier_, grouped by the counter value
   // that they reach. Each solution is an index into nodes_.

@@ -31,21 +31,22 @@
 
 namespace tally::sim::checker {
 
-// A rise of the counter that unanswered increments must have caused. For example, if a read returns
-// 5 and the next successful operation is a read that returns 8, unanswered increments must have
-// added 3.
-//
-// `from`, `low` and `high` hold counter values plus 2^63, which makes them unsigned. If the counter
-// only falls, all bits are then inverted, so that the same code can treat it as a rising counter.
+// A change in the counter's value that must have come from increments that got no answer. For
+// example, if one read returns 5 and the next successful operation reads 8, such increments must
+// have added 3. The values `from`, `low` and `high` are encoded so that they are unsigned and
+// always rise: 2^63 is added, and for a counter that only falls, all bits are then inverted.
 struct Stage {
-  // The counter's value before the jump, which is the result of the previous successful operation.
+  // The value that the counter starts from. For example, if one read returned 5 and the next
+  // returned 8, this is the 5. Before the first successful operation, it is the counter's initial
+  // value.
   uint64_t from;
   // The counter must reach a value between `low` and `high`, both inclusive. The two are equal if
   // the exact value is known, for example because a read returned it.
   uint64_t low;
   uint64_t high;
-  // The time by which the counter must have reached the required value, for example because a read
-  // returned this value then. Increments that were invoked later cannot have helped to reach it.
+  // Suppose that the counter rose from 5 to 8, and a read returned the 8 at time 100. Then only
+  // increments that were invoked by time 100 can have caused the rise. `limit` is this time: the
+  // latest moment at which the rise can have happened.
   int64_t limit;
   // How many successful operations took effect before this change of the counter. For example, 3
   // means that unanswered increments raised the counter between the third and the fourth successful
@@ -55,8 +56,9 @@ struct Stage {
   bool is_exact() const { return low == high; }
 };
 
-// An increment whose client never learned whether it took effect. The checker may use it to explain
-// a change of the counter that no successful operation has caused.
+// An increment whose outcome is unknown, for example because it timed out. The checker is free to
+// decide whether it took effect. If an increment by 3 timed out, and reads show that the counter
+// went from 5 to 8, the checker can assume that it did.
 struct PoolOp {
   uint64_t delta;  // always positive, because the signs are reversed if the counter falls
   int64_t invoke;
@@ -77,9 +79,9 @@ struct Filling {
 
 // Says where fill_chain() or fill_any() failed.
 struct FillFailure {
-  // An index into the list of stages that the function was given.
-  // - After kViolation: no choice of increments satisfies this stage and all earlier ones.
-  // - After kUndecided: the limit on work or memory was reached at this stage.
+  // The index of the stage (a value that the counter must reach) at which the search failed. If the
+  // search returned kViolation, no choice of increments satisfies all stages up to and including
+  // this one. If it returned kUndecided, it hit its limit on work or memory here.
   uint32_t stage = 0;
 };
 
@@ -101,14 +103,14 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// Chooses unanswered increments from `pool` that raise the counter as each stage requires, such as
-// "from 5 to 8 by time 100". Returns its result like fill_chain(). It is slower, but also accepts
-// deltas that do not divide one another, such as 3 and 5.
-//
+// Works out which of the unanswered increments in `pool` took effect. They must satisfy all
+// `stages`, which are requirements such as "the counter rises from 5 to 8 by time 100". Returns kOk
+// and sets `filling`, or returns kViolation or kUndecided and sets `failure`. Slower than
+// fill_chain(), but works for any deltas.
 // REQUIRES:
 // - Each stage requires one exact value (Stage::is_exact()).
-// - The stages' deadlines (Stage::limit) never decrease.
-// - `pool` is sorted by invocation time, and then by position in the history.
+// - The deadlines of the stages (Stage::limit) never decrease.
+// - `pool` is sorted by invocation time, then by position in the history.
 Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                 Filling& filling, FillFailure& failure);
 

@@ -45,12 +45,14 @@ constexpr uint64_t kSubsetWorkMax = 200'000'000;
 // The maximum number of dead ends that the search remembers. A dead end is a situation from which
 // the search had to backtrack. Remembering it saves exploring it a second time, but costs memory.
 constexpr size_t kDeadEndCountMax = 1'000'000;
-// Looping over many distinct deltas takes time, so it counts against the checker's limit on search
-// steps. This many deltas cost one step.
+// The checker may visit only a limited number of search states. Other work is converted into
+// states, so that it counts towards the same limit. Looking at 1024 classes costs as much as one
+// state, where a class is a group of increments with the same delta.
 constexpr uint64_t kClassesPerState = 1024;
 
-// All unanswered increments that have the same delta. They are interchangeable, so the search uses
-// them oldest first, and only has to count how many it has used.
+// All increments that have the same delta and whose outcome is unknown. If five increments by 1
+// timed out and the counter rose by 2, any two of them could be the cause. The checker always picks
+// the oldest, so it only has to count how many it has picked.
 struct Class {
   uint64_t delta;
   std::vector<uint32_t> indexes;  // positions in the history, sorted by invocation
@@ -68,13 +70,13 @@ struct Pass {
   // The maximum number of unanswered increments that the search may combine to explain one jump in
   // the counter's value. With a maximum of 2, a jump by 12 can be 10 + 2, but not 10 + 1 + 1.
   size_t size_max;
-  // The maximum number of combinations of increments that the search tries for one unexplained
-  // change of the counter. For a change from 5 to 8, for example, +3 is one combination, and +1
-  // with +2 is another.
+  // The maximum number of combinations of increments that the search tries for each rise of the
+  // counter. For example, a rise by 4 could be 3 + 1 or 2 + 2, which are two combinations.
   size_t choice_max;
-  // To save time, the search combines only the deltas of this many most recently invoked
-  // increments, plus one final increment of any age. That is usually enough, because most
-  // increments take effect soon after their invocation.
+  // Limits how far back the search looks for increments to add up. With a value of 64, it takes
+  // deltas only from the 64 newest increments, except for the last term of a sum, which may be
+  // older. This saves time and is usually enough, because most increments take effect soon after
+  // they are invoked.
   size_t recent_max;
   // How many times the search may backtrack in this pass. If that is not enough, the search starts
   // over with the next pass, which has higher limits.
@@ -98,10 +100,10 @@ struct Part {
 // may be stored as one Part with a count of 2, or as two Parts.
 using Choice = std::vector<Part>;
 
-// One frame on the stack of the backtracking search. Each frame deals with one jump in the
-// counter's value that no answered increment explains, such as from 5 to 17. The frame lists the
-// combinations of unanswered increments that could have caused the jump, and says which combination
-// is being tried now.
+// Suppose that the counter went from 5 to 17 without any successful increment. Increments that got
+// no answer must then have added 12, perhaps as 10 + 2 or as 6 + 6. A Frame holds these
+// alternatives and marks the one being tried. The backtracking search has one Frame on its stack
+// for each such rise.
 struct Frame {
   // The ways in which unanswered increments could add up to the required amount, such as 10 + 2 and
   // 6 + 6 for 12. If `tries_all` is set, there may be too many to store, so the vector holds only
@@ -118,9 +120,9 @@ struct Frame {
   bool tries_all = false;
 };
 
-// The search tries to build a given sum from increments, largest delta first. A Suffix describes
-// the available increments by one delta, and summarises all smaller ones, so that the search can
-// rule out a sum early.
+// One entry in the list of available deltas, which is sorted from largest to smallest. Each entry
+// also summarises the rest of the list from that entry on, so that the search can quickly see when
+// those deltas cannot add up to the sum that it needs.
 struct Suffix {
   uint32_t cls;
   uint64_t left;  // the number of unused increments in this class
@@ -128,13 +130,15 @@ struct Suffix {
   // The greatest common divisor of the deltas in this entry and all later ones. These deltas can
   // only add up to multiples of it: 6 and 4 can never make 7.
   uint64_t divisor;
-  // The sum of all available increments by `delta` or less. No combination of them can add up to
-  // more, so the search need not try any if a larger amount is missing.
+  // The most that the available increments of this size and all smaller sizes can add to the
+  // counter. For example, two increments by 5 and one by 3 give a total of 13. If the search needs
+  // 14, it knows at once that these increments are not enough.
   unsigned __int128 total;
 };
 
-// Implements fill_any(): searches for unanswered increments that explain the jumps in the counter's
-// value. Call run() only once on each instance.
+// Suppose that a counter went from 5 to 8, but no successful operation added the 3. Then increments
+// whose clients never got an answer must have added it. This class does the work of fill_any(): it
+// finds out which increments those could be. Call run() only once on each instance.
 class AnyFiller {
  public:
   AnyFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
@@ -159,8 +163,8 @@ class AnyFiller {
         return Answer::kViolation;
       }
     }
-    // This line is never reached. The last pass skips no combination of increments, so it ends with
-    // a solution, a violation or an exhausted budget. The loop returns in all three cases.
+    // This line is never reached. The loop above only repeats if its search took shortcuts and may
+    // have missed a solution. The last iteration takes no shortcuts, so it always returns.
     return Answer::kUndecided;
   }
 
@@ -226,8 +230,8 @@ class AnyFiller {
       ++classes_[class_of(pool_[released_].delta)].released_count;
       ++released_;
     }
-    // If the search has been at this stage before with the same increments used up, and has failed,
-    // it would fail again. Return without giving it anything to try, so that it backtracks at once.
+    // The search has been in exactly this state before, and found no solution from here. Leave the
+    // list of options empty, so that the search backtracks at once.
     if (dead_end_hashes_.count({stage, used_hash_}) > 0 &&
         dead_ends_.count({stage, used_counts()}) > 0) {
       return true;
@@ -252,9 +256,10 @@ class AnyFiller {
     }
   }
 
-  // Tries the next combination of increments for the current jump, and returns true. If none is
-  // left, backtracks to the previous jump and returns false. Returns nullopt if the budget has run
-  // out.
+  // Takes one step of the backtracking search. Returns:
+  // - true if it has moved on to the next combination of increments at the current level.
+  // - false if no combination was left, so it has gone back one level.
+  // - nullopt if the checker has run out of steps or memory.
   std::optional<bool> advance() {
     Frame& frame = frames_.back();
     if (frame.next > 0) take_back(frame.choices[frame.next - 1]);
@@ -281,7 +286,8 @@ class AnyFiller {
   void remember_dead_end() {
     constexpr uint64_t kOverheadBytes = 192;
     const uint64_t bytes = classes_.size() * sizeof(uint32_t) + kOverheadBytes;
-    // The records only save time, so it is safe to stop adding them when they take too much memory.
+    // dead_ends_ is just a cache that keeps the search from repeating failed attempts. The search
+    // is correct without it, so stop adding entries when the cache is full or memory is short.
     if (dead_ends_.size() >= kDeadEndCountMax ||
         dead_end_bytes_ + bytes > budget_.bytes_max() / 2 || !budget_.hold(bytes)) {
       return;
@@ -291,13 +297,16 @@ class AnyFiller {
     dead_end_hashes_.insert({frames_.size() - 1, used_hash_});
   }
 
-  // Returns the hash of an increment with the delta classes_[c].delta.
+  // Returns a hash for one increment. `c` is the index of the increment's delta in the list of
+  // distinct deltas, so increments with the same delta get the same hash.
   static uint64_t hash_of(uint32_t c) {
     const uint64_t bits = (uint64_t{c} + 1) * 0x9E3779B97F4A7C15U;
     return (bits ^ (bits >> 32)) * 0xD6E8FEB86659FD93U;
   }
 
-  // Returns how many increments of each delta the search has used so far, smallest delta first.
+  // Returns how many increments of each size are in use in the current partial solution, smallest
+  // size first. For example, if the sizes are +1, +3 and +5, then {2, 0, 1} means that the solution
+  // uses +1 twice and +5 once.
   std::vector<uint32_t> used_counts() const {
     std::vector<uint32_t> counts;
     counts.reserve(classes_.size());
@@ -316,9 +325,9 @@ class AnyFiller {
     return true;
   }
 
-  // Finds combinations of still available increments that add up to `amount`, as far as the limits
-  // in `pass` allow. Stores them in frames_.back().choices. Returns false if the checker has run
-  // out of steps or memory.
+  // Finds ways to make the sum `amount` from increments that the search has not used yet, and
+  // stores them in the top frame of the search's stack. `pass` limits how thoroughly the function
+  // looks. Returns false if the checker runs out of steps or memory.
   bool list_choices(const Pass& pass, uint64_t amount) {
     const size_t single = class_of(amount);
     if (single < classes_.size() && classes_[single].delta == amount &&
@@ -358,8 +367,8 @@ class AnyFiller {
     if (!budget_.spend(1 + list_suffixes(amount) / kClassesPerState)) return std::nullopt;
     // The part of `amount` that is still missing.
     uint64_t rest = choice.empty() ? amount : 0;
-    // The search tries the available increment sizes from largest to smallest, for example +5, +3,
-    // +1. `at` is the position of the next size to try in this list (suffixes_).
+    // The index of the next delta to try adding to the sum. The available deltas are listed from
+    // largest to smallest, so 0 is the largest.
     size_t at = 0;
     bool back = !choice.empty();
     // Collect increments, largest first, until they add up to `amount`.
@@ -380,9 +389,10 @@ class AnyFiller {
     }
     // `choice` may have grown, so count its size against the memory limit.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
-    // frame.held_bytes is what the frame already counts against the memory limit, at first only its
-    // fixed overhead. Raise it to `bytes` instead of adding `bytes`. This counts at least half of
-    // the real size, which is accurate enough.
+    // Make sure that the frame has reserved at least `bytes` of the checker's memory budget. This
+    // ignores the frame's fixed overhead: with 100 bytes of overhead and 300 bytes of data, we
+    // reserve 300 instead of 400. The estimate is too low by at most a factor of 2, which is good
+    // enough.
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
       frame.held_bytes = bytes;
@@ -412,7 +422,9 @@ class AnyFiller {
     return at + 1;
   }
 
-  // Returns the position in suffixes_ of the entry for classes_[cls].
+  // The search keeps two lists of deltas: all deltas in ascending order (classes_), and the
+  // currently usable ones in descending order (suffixes_). Given a delta's index `cls` in the first
+  // list, this function returns its index in the second.
   size_t place_of(uint32_t cls) const {
     const auto it =
         std::lower_bound(suffixes_.begin(), suffixes_.end(), classes_[cls].delta,
@@ -443,8 +455,8 @@ class AnyFiller {
   // candidates.
   uint64_t list_candidates(const Pass& pass, uint64_t amount) {
     candidates_.clear();
-    // The search may use the first released_ increments in order of invocation. To save time,
-    // consider only the most recent of them.
+    // If there are too many increments to choose from, save time by trying only the deltas of the
+    // most recently invoked ones.
     if (released_ > pass.recent_max) {
       left_out_ = true;
       for (size_t i = released_ - pass.recent_max; i < released_; ++i) {
@@ -463,9 +475,10 @@ class AnyFiller {
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
-    // left_count may cover only recently invoked increments. Add 1, because a combination may also
-    // end with one older increment. It cannot begin with one, so without any candidates there is no
-    // combination.
+    // Return the maximum number of increments in one sum. To save time, the search builds each sum
+    // from a shortlist of left_count increments. Only the final increment of a sum may come from
+    // outside the shortlist, hence the + 1. If the shortlist is empty, the search cannot even start
+    // a sum.
     return kept == 0 ? 0 : left_count + 1;
   }
 
@@ -480,9 +493,9 @@ class AnyFiller {
   bool extend(const Pass& pass, size_t size, uint64_t amount, size_t begin) {
     if (!budget_.spend()) return false;
     if (size == 1) {
-      // Only one more increment may be added, so its delta must equal `amount`. Looking up one
-      // delta is cheap, so consider all available increments, even those that were invoked long
-      // ago.
+      // This is the last increment of the sum, so its delta must be exactly `amount`. That takes
+      // just one lookup, so we can afford to consider all available increments here, and not only
+      // the recent ones.
       const size_t c = class_of(amount);
       if (c < classes_.size() && c <= choice_.back().cls && classes_[c].delta == amount &&
           classes_[c].left() > taken_of(c)) {
@@ -501,9 +514,9 @@ class AnyFiller {
       const uint32_t c = candidates_[i];
       const Class& cls = classes_[c];
       if (cls.delta >= amount || cls.left() <= taken_of(c)) continue;
-      // Stop if even `size` increments by this delta add up to less than `amount`. The loop goes
-      // from large deltas to small ones, so the remaining deltas would fall short too. The test
-      // divides instead of multiplying, to avoid an overflow.
+      // Stop if cls.delta * size < amount, written as a division to avoid overflow. This delta is
+      // then too small to reach `amount` with `size` increments, and the remaining deltas are even
+      // smaller.
       if (cls.delta <= (amount - 1) / size) break;
       choice_.push_back({c, 1});
       const bool within = extend(pass, size - 1, amount - cls.delta, i);
@@ -517,21 +530,22 @@ class AnyFiller {
     return true;
   }
 
-  // Counts the increments in choice_ that have the same delta as classes_[c]. choice_ is the
-  // combination of increments that extend() is building.
+  // Returns how often the unfinished sum in choice_ already uses one particular delta. For example,
+  // if choice_ is 5 + 5 + 2, and `c` is the index of the delta 5, the result is 2.
   uint32_t taken_of(size_t c) const {
     return static_cast<uint32_t>(std::count_if(choice_.begin(), choice_.end(),
                                                [&](const Part& part) { return part.cls == c; }));
   }
 
-  // Tests whether some of the increments with an unknown outcome add up to the change that
-  // stages_[stage] requires, such as 3 for "from 5 to 8". False proves that the history is wrong.
-  // Also returns true if the test would take too long.
+  // A quick way to prove that a history is wrong. Suppose that the counter rose by 3 without a
+  // successful increment, but all increments with an unknown outcome add 2. No subset of them adds
+  // up to 3, so this function returns false. It returns true if a subset fits, or if finding out
+  // would take too long.
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
-    // Count every increment that was invoked by this stage's deadline, even if another change of
-    // the counter needs it too. Counting too many is safe: it can never cause a false report of a
-    // violation.
+    // For each delta, count the increments that were invoked before the counter had to reach its
+    // new value. We pretend that none of them was used up elsewhere in the history. If the required
+    // sum is impossible even with this generous assumption, the violation is certain.
     std::vector<uint64_t> counts(classes_.size(), 0);
     for (const PoolOp& op : pool_) {
       if (op.invoke > stages_[stage].limit) break;
@@ -542,8 +556,9 @@ class AnyFiller {
     for (size_t c = 0; c < classes_.size(); ++c) {
       uint64_t left = std::min(counts[c], amount / classes_[c].delta);
       if (left > 0) divisor = std::gcd(divisor, classes_[c].delta);
-      // To save work below, merge equal increments into groups of 1, 2, 4 and so on. No sum is
-      // lost: 10 increments become groups of 1, 2, 4 and 3, which can make any count up to 10.
+      // Bundle equal increments into groups of 1, 2, 4 and so on, so that the code below has fewer
+      // numbers to combine. For example, 10 increments become groups of 1, 2, 4 and 3. Any count
+      // from 1 to 10 can still be made from these groups.
       for (uint64_t part = 1; left > 0; part *= 2) {
         part = std::min(part, left);
         left -= part;
@@ -555,7 +570,9 @@ class AnyFiller {
     const uint64_t bit_count = amount / divisor + 1;
     const uint64_t word_count = bit_count / 64 + 1;
     if (word_count > kSubsetWorkMax / summands.size()) return true;
-    // Compute all possible sums. Bit i is set if some of the increments add up to i * divisor.
+    // `sums` is a bit set that records which sums the increments can add up to. To keep it small,
+    // it counts in units of the deltas' greatest common divisor. For example, if the deltas are 10
+    // and 15, the bits stand for the sums 0, 5, 10, 15 and so on.
     std::vector<uint64_t> sums(word_count, 0);
     sums[0] = 1;
     for (const uint64_t summand : summands) {
@@ -571,8 +588,8 @@ class AnyFiller {
     return (sums[(bit_count - 1) / 64] >> ((bit_count - 1) % 64) & 1) != 0;
   }
 
-  // Writes the search's result into `filling`: which unanswered increments caused each rise of the
-  // counter. For a rise from 5 to 8, these could be an increment by 1 and an increment by 2.
+  // Copies the solution that the search has found into `filling`. The solution says which of the
+  // increments with an unknown outcome took effect, and in which order.
   void collect(Filling& filling) const {
     std::vector<uint32_t> used(classes_.size(), 0);
     filling.ops.clear();
@@ -591,38 +608,35 @@ class AnyFiller {
   const std::vector<PoolOp>& pool_;
   Budget& budget_;
   std::vector<Class> classes_;  // sorted by delta
-  // How many increments were invoked early enough to have caused the change of the counter that the
-  // search is now examining. They are the first elements of pool_, which is sorted by invocation
-  // time.
+  // The search may currently use only this many increments from the start of pool_, which is sorted
+  // by invocation time. The others were invoked too late to have caused the counter value that the
+  // search is trying to explain.
   size_t released_ = 0;
   // The stack of the backtracking search. It has one frame for each jump in the counter's value
   // that the search has reached, with the current jump on top.
   std::vector<Frame> frames_;
-  // The states from which the search had to backtrack, so that it need not explore them again. Each
-  // entry is an index into stages_, and the result of used_counts() at that point.
+  // The states in which the search has already failed, so that it does not explore them again. A
+  // state consists of the search's depth, and how many increments of each size it had used.
   std::set<std::pair<size_t, std::vector<uint32_t>>> dead_ends_;
-  // The same entries as in dead_ends_, but with each vector replaced by a hash (see used_hash_).
-  // Hashes are much faster to compare than vectors. So the search looks here first, and looks into
-  // dead_ends_ only after a match.
+  // Hashes of the states in which the search has already failed. Comparing full states is slow, so
+  // the search checks this set first, and compares the full state only if the hash matches.
   std::set<std::pair<size_t, uint64_t>> dead_end_hashes_;
   // The memory that dead_ends_ and dead_end_hashes_ take, in bytes.
   uint64_t dead_end_bytes_ = 0;
-  // A hash of the increments that the search currently assumes to have taken effect, for lookups in
-  // dead_end_hashes_. It is the sum of their individual hashes, so their order does not matter.
+  // A hash of the increments that the search has picked so far. It lets the search check quickly
+  // whether it has already failed with the same increments. It is the sum of their individual
+  // hashes, so the order of picking does not matter.
   uint64_t used_hash_ = 0;
-  // The deltas that the search may combine to explain a change of the counter, such as 2 and 1 for
-  // a change from 5 to 8. Each is an index into classes_. Only the quick, incomplete passes of the
-  // search use this list.
+  // The increment sizes from which the search is trying to build the required sum. Each is stored
+  // as an index into the list of all sizes (classes_). Not used when the search is exhaustive.
   std::vector<uint32_t> candidates_;
-  // The increments that are still available to explain the current change of the counter. Each
-  // element describes those with one delta; the largest delta comes first. Only the last,
-  // exhaustive pass of the search uses this list.
+  // The increments that the search can still use to build the required sum, grouped by size,
+  // largest first. Only the exhaustive search uses this list.
   std::vector<Suffix> suffixes_;
   // The combination of increments that extend() is building.
   Choice choice_;
-  // How far the search got in its current attempt: the highest index into stages_ for which it
-  // found no increments that add up to the required amount. If the search fails, the error message
-  // names this stage.
+  // The furthest point at which the search got stuck in its current attempt, as an index into
+  // stages_. If the search fails, the error message describes this point.
   size_t worst_stage_ = 0;
   // True if the search has skipped some combinations of increments in its current attempt, to save
   // time. If this attempt finds no solution, there may still be one.

@@ -15,8 +15,8 @@ namespace {
 
 namespace ondemand = simdjson::ondemand;
 
-// The fields of a line in the text of a history, roughly in the order in which write_history_line()
-// writes them.
+// The JSON fields of one line in a history file. They are listed roughly in the order in which
+// write_history_line() writes them.
 enum Field : unsigned {
   kClient,
   kSeq,
@@ -312,7 +312,9 @@ class LaneWatch {
   void add(const Operation& operation) {
     const auto [found, fresh] = lanes_.try_emplace(operation.client);
     Lane& lane = found->second;
-    // Compare only with the same client's previous operation in the file.
+    // A client runs one operation at a time, with increasing sequence numbers. So unless this is
+    // the client's first operation in the file, it should have a higher number than the previous
+    // one, and should not begin until that one has returned.
     if (!fresh && (!lane.return_ns || operation.invoke_ns < *lane.return_ns ||
                    operation.sequence <= lane.sequence)) {
       in_order_ = false;
@@ -466,12 +468,12 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
     }
     watch.add(out.back());
   }
-  // A client's operations must not overlap in time or share a sequence number. Neither can have
-  // happened if each client's operations were in order, so skip the slow check in that case.
+  // Skip the slow search for conflicts if the quick check during parsing has already shown that no
+  // client ran two operations at once or reused a sequence number.
   if (watch.in_order()) return error.empty();
-  // Look for operations that conflict with each other even if parsing has stopped at an invalid
-  // line. Any such conflict lies above that line, and the user should see the first error in the
-  // file.
+  // The user should see the first error in the file. Suppose that parsing stopped because line 50
+  // is invalid. Lines 1 to 49 may still contain two operations that conflict, so check for that,
+  // and report the conflict instead if there is one.
   const Conflict conflict = find_conflict(out);
   if (conflict.reason.empty()) return error.empty();
   error = fmt::format("{}:{}: {} (see line {})", file_name, line_of(text, conflict.second),

@@ -89,11 +89,12 @@ class Picture {
     return std::binary_search(result_.culprits.begin(), result_.culprits.end(), index);
   }
 
-  // Chooses the x-coordinates for a line that connects the operations' bars in the order in which
-  // the operations took effect. The line must touch each bar without running backwards in time.
+  // The page shows each operation as a horizontal bar on a time axis, with a dot where it took
+  // effect. This function chooses the x-coordinates of the dots. Each dot must lie on its bar, and
+  // must not be to the left of the dot of an operation that took effect earlier.
   void place_path() {
-    // Each operation is drawn as a bar, and one line visits the bars from left to right. First find
-    // the leftmost x-coordinate at which the line can visit each bar.
+    // First find the earliest point on the time axis at which each operation can have taken effect:
+    // not before it was invoked, and not before the previous operation took effect.
     int64_t earliest = 0;
     int64_t value = options_.initial;
     for (const size_t index : segment_.path) {
@@ -103,8 +104,9 @@ class Picture {
       if (op.status == Operation::Status::kUnknown) value += op.delta;
       steps_.push_back({index, earliest, value});
     }
-    // Going backwards, find the rightmost x-coordinate at which each operation can have taken
-    // effect. step->x holds the leftmost one so far; move it to the middle between the two.
+    // The loop above found the earliest point on the time axis at which each operation can have
+    // taken effect. Now go backwards to find the latest such point, and draw the operation's dot
+    // halfway between the two.
     int64_t latest = axis_.width();
     for (auto step = steps_.rbegin(); step != steps_.rend(); ++step) {
       latest = std::min(latest, axis_.effect_end_of(history_[step->index]));
@@ -218,8 +220,9 @@ class Picture {
       append("<path class=\"row\" d=\"M0 {}H{}\"/>", lane_middle(client), axis_.width());
     }
     out_ += '\n';
-    // SVG paints later shapes on top. In this order, the line does not cross out the bars' labels,
-    // and the bars do not hide the dots.
+    // SVG paints later shapes on top. So first draw the line that connects the operations, then the
+    // operations' bars, and then the dots on the line. This way, the line does not cross out the
+    // bars' labels, and the bars do not hide the dots.
     const std::string dots = append_path();
     for (const size_t index : segment_.shown) append_bar(index);
     out_ += dots;

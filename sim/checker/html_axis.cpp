@@ -98,9 +98,8 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
       // The bar of an operation that took no time both begins and ends at places_[i]. Do not move
       // `begin` to the right for such a bar, or no room would be left for its label.
       if (invoke_of(history[index]) != places_[i].time) {
-        // A bar that ends at places_[i] reaches to `needed`, so that its label fits. Bars that
-        // begin at the same time must not begin further left, or the operations would appear to
-        // overlap.
+        // If another operation starts just when this one returns, its bar must begin after the end
+        // of this one's bar. Otherwise, the two operations would appear to overlap.
         places_[i].begin = std::max(places_[i].begin, needed);
       }
     }

@@ -20,9 +20,9 @@ class Axis {
     // Each operation is drawn as a bar. If an operation is invoked at `time`, its bar begins at
     // this x-coordinate, in pixels.
     int64_t begin;
-    // The x-coordinate, in pixels, at which the bars of operations that return at this time end.
-    // Other bars begin at the same x, unless an operation that took no time needs room for its
-    // label in between.
+    // The x-coordinate, in pixels, of the right edge of the bars for all operations that return at
+    // this point in time. It is usually equal to `begin`, but lies further right if an operation
+    // that took no time needs room for its label.
     int64_t end;
   };
 

@@ -149,7 +149,8 @@ class Loader {
     // Even an increment without bounds can be rejected, if its result would overflow 64 bits.
     const Wide low = std::max<Wide>(Wide{lower_of(op)} - op.delta, kValueMin);
     const Wide high = std::min<Wide>(Wide{upper_of(op)} - op.delta, kValueMax);
-    // An increment that would succeed at every value of the counter cannot be rejected.
+    // If this increment is allowed at every possible value of the counter, the server was wrong to
+    // reject it. Report a violation.
     if (low == kValueMin && high == kValueMax) {
       return fail(index, fmt::format("Counter {}: {} was refused, but no value of the counter "
                                      "justifies this.",
@@ -170,8 +171,9 @@ class Loader {
 
   void load_ambiguous(uint32_t index) {
     const Operation& op = history_[index];
-    // A read (get) or an increment by 0 does not change the value. If its outcome is unknown, it
-    // says nothing about the counter.
+    // The client never got a result for this operation, so the operation only matters if it may
+    // have changed the counter. A read (get) or an increment by 0 cannot have done that, so ignore
+    // it.
     if (op.kind == Operation::Kind::kGet || op.delta == 0) return;
     // The lower bound is above the upper bound. No value satisfies both, so this increment can
     // never succeed.

@@ -33,10 +33,9 @@ struct Grouping {
 
 Grouping group_by_counter(const History& history);
 
-// Fills `ops` with the operations on the given counter, and returns kOk.
-//
-// Returns kViolation and sets `why` if an answer is impossible in itself, so the algorithms never
-// see such answers. For example, "add 1, but do not exceed 10" can never return 11.
+// Fills `ops` with the operations on the given counter, and returns kOk. If a single operation is
+// enough to prove that the server was wrong, returns kViolation instead and explains the problem in
+// `why`. An example is "add 1, but do not exceed 10" returning 11.
 Answer load_counter(const History& history, const CheckOptions& options, const Grouping& grouping,
                     size_t counter, CounterOps& ops, Explanation& why);
 

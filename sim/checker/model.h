@@ -38,17 +38,18 @@ struct Completed {
 
 // An increment that the server rejected, because the new value would have been out of bounds.
 struct Rejected {
-  // The increment would have succeeded at any counter value in this inclusive range. It was
-  // rejected, so the checker must rule these values out. For example, "add 1, but do not exceed 10"
-  // has forbidden_high == 9.
+  // The counter cannot have been in this inclusive range when the server rejected the increment,
+  // because the increment would then have succeeded. For example, if "add 1, but do not exceed 10"
+  // was rejected, the counter cannot have been 9 or less.
   int64_t forbidden_low;
   int64_t forbidden_high;
   int64_t invoke;
   int64_t ret;
   uint32_t index;  // position in the history
 
-  // Returns true if the rejection rules out no counter value, because the increment would have been
-  // rejected at every value.
+  // Some increments can never succeed, such as "add 1 if the result is at least 10 and at most 5".
+  // Returns true for such an increment. Its rejection is always correct, so it tells the checker
+  // nothing about the counter's value.
   bool forbids_nothing() const { return forbidden_low > forbidden_high; }
   bool admits(int64_t value) const { return value < forbidden_low || value > forbidden_high; }
 };
@@ -73,9 +74,10 @@ struct CounterOps {
   std::vector<Completed> completed;
   std::vector<Rejected> rejected;
   std::vector<Ambiguous> ambiguous;
-  // Whether the counter may have risen or fallen; rejected increments do not count. A counter that
-  // moves in only one direction is usually much faster to check, because its values reveal the
-  // order of the operations.
+  // has_positive is true if any increment has a positive delta, and has_negative if any has a
+  // negative delta. Only increments that may have taken effect count. A counter that moves in just
+  // one direction is usually much faster to check, because its values reveal the order of the
+  // operations.
   bool has_positive = false;
   bool has_negative = false;
 
@@ -102,8 +104,8 @@ struct Explanation {
   void blame(uint32_t index) { culprits.push_back(index); }
 };
 
-// An order of the operations on one counter that explains all answers. Each element is the position
-// of an operation in the history.
+// The operations on one counter, in an order in which running them one at a time gives exactly the
+// results that the clients saw. Each element is the index of an operation in the history.
 using Linearization = std::vector<uint32_t>;
 
 }  // namespace tally::sim::checker

@@ -70,9 +70,8 @@ void MonotoneSolver::load_pool() {
                                         : static_cast<uint64_t>(op.delta);
     const uint64_t upper = height(upside_down_ ? op.lower : op.upper);
     const uint64_t lower = height(upside_down_ ? op.upper : op.lower);
-    // The client does not allow this increment to take the counter above `upper`. If even the
-    // initial value plus `delta` is above `upper`, skip the increment: the counter only grows, so
-    // the increment can never have succeeded.
+    // Skip increments that can never have succeeded. For example, "add 5, but do not exceed 10"
+    // always fails on a counter that starts at 8 and only grows.
     if (upper < initial_ || delta > upper - initial_) continue;
     pool_upper_min_ = std::min(pool_upper_min_, upper);
     pool_upper_max_ = std::max(pool_upper_max_, upper);
@@ -107,11 +106,10 @@ bool MonotoneSolver::sweep() {
       if (pool_.empty()) return explain_unproduced(p, at);
       gaps_.push_back({.item = p, .from = at, .to = pre(p)});
     }
-    // The counter only grows, so `op` must have taken effect after the operations already visited,
-    // which come earlier by value. That is impossible if `op` returned before one of them began.
-    //
-    // Reads of the same value may take effect in any order. They never trigger this check among
-    // themselves, because they are sorted by invocation time.
+    // Check that the order of the values agrees with real time. For example, if one read returned
+    // 7, and a read that began afterwards returned 5, that is a violation, because the counter only
+    // grows. (Two reads of the same value never fail this check, because the loop visits them in
+    // the order in which they began.)
     if (op.ret < invoke_max) return explain_order(latest_item, p);
     if (op.invoke > invoke_max) {
       invoke_max = op.invoke;
@@ -135,15 +133,17 @@ bool MonotoneSolver::sweep() {
 // `*next_late`, and lowers `*next_late` for each element that it has handled.
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
   const bool at_end = gap.item == item_count_;
-  // A refused increment proves that the counter had reached high + 1 when it returned. Skip those
-  // that prove gap.to or more: the caller already requires gap.to by the same time or earlier.
+  // A refused increment shows that the counter had reached a certain value by a certain time. Skip
+  // the refusals whose value is at or beyond the end of this gap (gap.to). The caller has already
+  // included them in the deadline for the whole gap.
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;
   }
   while (*next_late > 0 && refusals_[late_[*next_late - 1]].high >= gap.from) {
     const Refusal& refusal = refusals_[late_[--*next_late]];
-    // A refused increment proves that the counter had reached some value when it returned. Skip it
-    // if that is nothing new: "7 by time 10" already implies "5 by time 20".
+    // If "add 1, but not above 5" was refused at time 20, the counter must have reached 5 by time
+    // 20. Skip such a refusal if we already have a stricter requirement, such as "the counter must
+    // have reached 7 by time 10". `limit` is the time in that stricter requirement.
     if (refusal.ret >= limit && !stages_.empty()) continue;
     limit = refusal.ret;
     // Record how high the counter must have been when the refusal returned. For example, "add 1,
@@ -166,9 +166,8 @@ void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) 
 Answer MonotoneSolver::plan_stages() {
   size_t next_late = late_.size();
   const uint64_t top = height_after(item_count_);
-  // Suppose that the last successful operation returned 5, but "add 1, but do not exceed 8" was
-  // refused. The counter must then have reached 8, so unanswered increments must have raised it
-  // further.
+  // A refused increment can show that the counter rose further after the last successful operation.
+  // Increments with an unknown outcome must then have caused this rise.
   if (!late_.empty() && refusals_[late_.back()].high >= top) {
     const uint64_t goal = refusals_[late_.back()].high + 1;
     uint64_t ceiling = goal;
@@ -205,8 +204,9 @@ Answer MonotoneSolver::plan_stages() {
 // kNotApplicable, and the slower search in search.h takes over.
 Answer MonotoneSolver::check_bounds() const {
   if (stages_.empty() || pool_.empty()) return Answer::kOk;
-  // This algorithm ignores conditions such as "add 1 only if the result is at least 5". So give up
-  // if such a condition could have stopped an unanswered increment.
+  // Suppose that the counter starts at 0, and a client got no answer to "add 1 only if the result
+  // is at least 5". Whether this increment could succeed depends on when it ran. This solver cannot
+  // handle that case, so it gives up.
   if (!pool_lower_harmless_) return Answer::kNotApplicable;
   // Increments may have a condition such as "do not exceed 10". This algorithm applies only if no
   // unexplained rise of the counter goes beyond such a limit, or if all unanswered increments have
@@ -215,9 +215,9 @@ Answer MonotoneSolver::check_bounds() const {
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 
-// Chooses unanswered increments that account for the rises of the counter that no successful
-// operation caused, and stores them in filling_. If no choice works, or if the budget runs out,
-// writes the reason to why_.
+// Decides which of the unanswered increments took effect, and stores them in filling_. On failure,
+// writes the reason to why_: either no choice fits the values that the clients saw, or the work
+// budget ran out.
 Answer MonotoneSolver::fill() {
   if (stages_.empty()) return Answer::kOk;
   // Look for a simple violation first. Suppose that the counter jumped from 5 to 12, but that every
@@ -236,21 +236,24 @@ Answer MonotoneSolver::fill() {
   return answer;
 }
 
-// Finds unanswered increments that add up to each jump in `stages`. Returns kNotApplicable if
-// neither algorithm below can handle the input; the slower search in search.h must then take over.
+// Each element of `stages` is a rise of the counter, such as from 5 to 8. This function looks for
+// unanswered increments that add up to each rise. If it cannot handle the input, it returns
+// kNotApplicable, and the slower search in search.h takes over.
 Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& budget,
                                    Filling& filling, FillFailure& failure) const {
   // The fast algorithm needs deltas that divide one another, such as 1, 10 and 100.
   if (is_divisibility_chain(pool_)) return fill_chain(stages, pool_, budget, filling, failure);
-  // fill_any() can combine increments of any size, but each stage must say exactly how far the
-  // counter rose. It can handle "from 5 to 8", but not "from 5 to at least 8".
+  // Each stage describes a rise of the counter, either exactly ("from 5 to 8") or as a minimum
+  // ("from 5 to at least 8"). The fallback algorithm below works with increments of any size, but
+  // only if all stages are exact.
   const bool all_exact = std::all_of(stages.begin(), stages.end(),
                                      [](const Stage& stage) { return stage.is_exact(); });
   if (!all_exact) return Answer::kNotApplicable;
   return fill_any(stages, pool_, budget, filling, failure);
 }
 
-// Appends the counter's operations to `order`, in a sequence that explains all answers.
+// Appends the counter's operations to `order`, in the sequence in which the solver has concluded
+// that they took effect.
 void MonotoneSolver::write(Linearization& order) const {
   Linearization base;
   Linearization& out = refusals_.empty() ? order : base;
@@ -265,7 +268,8 @@ void MonotoneSolver::write(Linearization& order) const {
     }
     if (p < item_count_) out.push_back(item(p).index);
   }
-  // Insert each refused increment at a point where it would have taken the counter out of bounds.
+  // `base` holds the order of all operations except the refused increments. Add each of those at a
+  // point where the server would have had to refuse it, and append the result to `order`.
   if (!refusals_.empty()) write_with_refusals(base, order);
 }
 

@@ -75,9 +75,9 @@ bool MonotoneSolver::explain_never_reached(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(item(p).index);
-  // An increment is refused if the counter is too low or too high for it. Operation `p` rules out
-  // only "too high". So it contradicts the refusal on its own only if the initial value rules out
-  // "too low".
+  // `contradictory` means that these two operations alone prove the violation. Suppose that "add 1
+  // if the result is from 5 to 10" was refused, and a later read returned 7. If the counter started
+  // at 6, that is impossible. If it started at 0, the refusal could have been correct.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
@@ -86,14 +86,15 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   return false;
 }
 
-// Explains that an increment was wrongly refused, because the counter was already high enough. For
-// example, "add 1 if the result is at least 5" was refused after a read had returned 100.
+// An increment can have a lower bound, as in "add 1 only if the result is at least 5". The server
+// may refuse it only while the counter is too low. This function writes the error message for a
+// refusal that came when the counter was already high enough.
 void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
   why_.blame(refusal.index);
   std::string proof;
-  // Look for an operation that had already returned a value high enough for the refused increment
-  // when that increment was invoked. The operations before position `below` left the counter too
-  // low.
+  // Look for proof that the counter was already high enough: an operation that returned a high
+  // enough value before the refused increment was sent. Start at `below`, because all earlier
+  // operations returned values that are too low.
   for (uint32_t p = below; p < item_count_ && proof.empty(); ++p) {
     if (item(p).ret >= refusal.invoke) continue;
     why_.blame(item(p).index);
@@ -132,18 +133,18 @@ std::string MonotoneSolver::explain_goal(const Stage& stage) {
   return fmt::format("the value {} must be reached", value_at(stage.low));
 }
 
-// `stage` is a rise of the counter that no successful operation caused. For an error message, this
-// function names the last successful operation before the rise, or returns "its starting value" if
-// there is none.
+// `stage` describes a rise of the counter, such as from 5 to 8. This function says where the 5 came
+// from, as text for an error message. It names the successful operation that returned 5, or returns
+// "its starting value" if no successful operation came before the rise.
 std::string MonotoneSolver::explain_from(const Stage& stage) {
   if (stage.item == 0) return "its starting value";
   why_.blame(item(stage.item - 1).index);
   return words(item(stage.item - 1).index);
 }
 
-// Returns a phrase for an error message that says by when the counter must have reached the value
-// that `stage` requires, such as " by time 100" (with a leading space). The phrase is empty if any
-// time will do.
+// `stage` is a requirement such as "the counter must reach 8 by time 100". This function returns
+// the deadline as text for an error message, such as " by time 100" (with a leading space). The
+// text is empty if there is no deadline.
 std::string MonotoneSolver::explain_limit(const Stage& stage) {
   if (stage.limit == kTimeMax) return {};
   for (uint32_t p = stage.item; p < item_count_; ++p) {
@@ -182,9 +183,9 @@ uint32_t MonotoneSolver::first_stage_to_fail(uint32_t last) const {
   return 0;
 }
 
-// Writes the error message for a change of the counter that the unanswered increments cannot have
-// caused, and lists them. For example, the counter rose from 5 to 8, but every unanswered increment
-// adds 2.
+// Suppose that the counter rose from 5 to 8 with no successful increment in between. Increments
+// that got no answer must then have added 3, but that is impossible if each of them adds 2. This
+// function writes the error message for such a case, with a list of the available increments.
 void MonotoneSolver::explain_fill(const FillFailure& failure) {
   const Stage& stage = stages_[failure.stage];
   const uint32_t first = first_stage_to_fail(failure.stage);

@@ -17,10 +17,11 @@ inline constexpr uint64_t kHeightMax = ~uint64_t{0};
 
 // An increment that the server refused, because the new value would have been out of bounds.
 struct Refusal {
-  // The checker's assumption about why the server refused the increment:
-  // - kEarly: the growing counter was still too low.
+  // An increment can have bounds, as in "add 1 if the result is from 5 to 10". This is the
+  // checker's assumption about why the increment was refused:
+  // - kEarly: the counter was still too low.
   // - kLate: the counter was already too high.
-  // - kFree: no assumption is needed, because the increment could never have succeeded.
+  // - kFree: it does not matter, because the increment could never have succeeded.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
   // The increment would have succeeded at any counter value from `low` to `high`. It was refused,
   // so the counter was outside this range. Both values are stored as unsigned numbers (see
@@ -82,8 +83,7 @@ class MonotoneSolver {
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(item(p).post); }
   // Returns the counter's value after the first `count` successful operations, or its initial value
-  // if `count` is 0. The result is a height: the value as an unsigned number, mirrored if the
-  // counter falls.
+  // if `count` is 0. The value is encoded as an unsigned number by height().
   uint64_t height_after(uint32_t count) const { return count == 0 ? initial_ : post(count - 1); }
   std::string words(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return upside_down_ ? "falls" : "grows"; }
@@ -123,32 +123,32 @@ class MonotoneSolver {
   Budget& budget_;
   Explanation& why_;
   const bool upside_down_;
-  // The initial value of the counter, converted to an unsigned number by height(). If the counter
-  // falls, height() reverses the order of the values, so that the solver always sees a growing
-  // counter.
+  // The counter's initial value, encoded as an unsigned number by height().
   uint64_t initial_ = 0;
   uint32_t item_count_ = 0;
   std::vector<SortKey> keys_;  // one for each successful operation, sorted by value
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // Each unanswered increment may limit the counter, as in "do not exceed 10". These are the lowest
-  // and the highest such limit, as unsigned numbers (see height()). The solver uses them to check
-  // in advance that it may ignore the limits.
+  // An unanswered increment can have an upper bound, as in "do not exceed 10". These are the
+  // smallest and the largest of those bounds, encoded by height(). If the counter never goes above
+  // the smallest bound, then no bound can have stopped an increment, and the solver can ignore them
+  // all.
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
-  // True if even the counter's initial value is high enough for every increment in pool_. The
-  // counter only grows, so the solver can then ignore lower bounds, such as "the result must be at
-  // least 5".
+  // An unanswered increment can have a lower bound, such as "the result must be at least 5". If the
+  // counter starts at 5 and only grows, this bound is always met, so the solver can ignore it. This
+  // flag is true if all such bounds are always met.
   bool pool_lower_harmless_ = true;
   std::vector<Gap> gaps_;
   std::vector<Refusal> refusals_;
-  // Indexes into refusals_, one for each increment that was refused because the counter was already
-  // too high. They are sorted by Refusal::high, the highest counter value at which the increment
-  // would have succeeded.
+  // Lists the increments that came too late: the counter had grown so far that the server refused
+  // them. Each element is an index into refusals_. The list is sorted by Refusal::high, so "add 1,
+  // but do not exceed 5" comes before "add 1, but do not exceed 10".
   std::vector<uint32_t> late_;
-  // deadlines_[p] is the time by which the first p successful operations, sorted by value, must
-  // have taken effect. The vector stays empty unless an increment was refused.
+  // deadlines_[p] is the time by which the first p successful operations must have taken effect.
+  // The solver needs these times only to check refused increments, so the vector is empty if there
+  // are none.
   std::vector<int64_t> deadlines_;
   std::vector<Stage> stages_;
   Filling filling_;

@@ -45,9 +45,9 @@ bool MonotoneSolver::classify_refusals() {
                     .index = op.index,
                     .choice = Refusal::Choice::kEarly};
     if (op.forbids_nothing() || initial_ > refusal.high) {
-      // This increment could never have succeeded. An example is "add 1, but do not exceed 10" on a
-      // counter that starts at 20 and only grows. So the refusal tells us nothing about the
-      // counter's value.
+      // Suppose that the counter starts at 20 and only grows. Then "add 1, but do not exceed 10" is
+      // refused no matter when it runs. Such a refusal is always correct, so there is nothing to
+      // check.
       refusal.choice = Refusal::Choice::kFree;
     } else if (initial_ >= refusal.low) {
       if (refusal.high == kHeightMax) return explain_never_reached(refusal);
@@ -82,9 +82,9 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_.size();
-  // If "add 1, but do not exceed 10" is refused, the counter had reached 10 by the time of the
-  // answer. This function lowers `deadline` to the time of the first such answer that proves a
-  // value above `h`.
+  // Some refusals prove that the counter was already above `h`, because the increment was refused
+  // for exceeding its upper bound. This function finds the earliest time at which such a refusal
+  // returned, and lowers `deadline` to that time.
   auto take_thresholds_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_[--next]];
@@ -97,17 +97,17 @@ bool MonotoneSolver::compute_deadlines() {
   take_thresholds_above(height_after(item_count_));
   deadlines_[item_count_] = deadline;
   for (uint32_t p = item_count_; p-- > 0;) {
-    // Operation `p` started from the value pre(p), and the counter only grows. If an increment was
-    // refused because the counter was beyond this value, `p` must have taken effect before that
-    // refusal returned.
+    // Refusals can set a deadline for operation `p`. Suppose that `p` saw the value 5, and that a
+    // refusal shows that the counter had reached 10 by time 100. The counter only grows, so `p`
+    // must have taken effect by time 100.
     take_thresholds_above(pre(p));
     if (item(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
-    // The counter only grows, so all operations that saw a lower value than `p` took effect before
-    // `p` returned.
+    // Suppose that operation `p` read 8 and returned at time 100. The counter only grows, so all
+    // operations that saw less than 8 must have taken effect by time 100, too.
     deadline = std::min(deadline, item(p).ret);
-    // Suppose that the previous operation left 5, `p` started from 9, and "add 1, but do not exceed
-    // 7" was refused. The counter had then reached 7, so the previous operation took effect before
-    // this refusal returned.
+    // Refusals also set a deadline for the operations before `p`. Suppose that these operations
+    // took the counter to 5, and that a refusal shows that it had reached 7 by time 100. Then they
+    // must all have taken effect by time 100.
     take_thresholds_above(height_after(p));
     deadlines_[p] = deadline;
   }
@@ -126,12 +126,12 @@ Answer MonotoneSolver::settle_refusals() {
       if (refusal.choice != Refusal::Choice::kEarly) continue;
       const uint32_t below = refusal.low == 0 ? 0 : first_at_or_above(refusal.low);
       if (refusal.invoke <= deadlines_[below]) continue;
-      // The refused increment came too late to find the counter too low. If there are unanswered
-      // increments (pool_), this algorithm cannot work out the consequences, so the slower search
-      // in search.h must decide.
+      // We assumed that the increment was refused because the counter was too low, but the timing
+      // suggests otherwise. This solver can resolve that only if there are no unanswered increments
+      // (pool_). If there are any, the slower search in search.h must decide.
       if (!pool_.empty()) return Answer::kNotApplicable;
-      // When the refused increment was invoked, the counter was already high enough for it. If no
-      // value is too high for it either (kHeightMax), it should have succeeded.
+      // kHeightMax means that the increment has no upper bound. The counter already met the lower
+      // bound when the increment was sent, so the server had no reason to refuse it.
       if (refusal.high == kHeightMax) {
         explain_never_early(refusal, below);
         return Answer::kViolation;
@@ -166,9 +166,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // The increment was refused because the counter was too high for it, so some operation must
-    // have raised the counter that far. If none did, the solver has a bug. Skipping is safe,
-    // because verify_linearization() rejects a wrong order.
+    // `reached` is the operation that made the counter too high for the refused increment. It
+    // always exists, unless the solver has a bug. Such a bug cannot make a bad history pass,
+    // because verify_linearization() checks the resulting order afterwards.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);

@@ -44,8 +44,9 @@
 namespace tally::sim::checker {
 namespace {
 
-// The number of states that the beam search at first keeps after each step, if every increment got
-// an answer. Such a history has few possible orders, so two are usually enough.
+// To save time, the search keeps only the most promising orders of the operations after each step.
+// Their number is called the width. This is the initial width for a history in which every
+// increment got an answer. Such a history has few possible orders, so two are usually enough.
 constexpr size_t kWidthMinCertain = 2;
 // The maximum number of states that the beam search keeps after each step. If it gets stuck even
 // with this many, the exhaustive search takes over.
@@ -55,11 +56,12 @@ constexpr size_t kSnapshotCountMax = 256;
 // progress and to free memory.
 constexpr size_t kStatesPerTidying = 1024;
 
-// How a search for a linearization ended:
-// - kFound: it found one.
+// The checker first looks for a linearization with a fast, incomplete search, and then, if
+// necessary, with an exhaustive one. This says how one of these passes ended:
+// - kFound: it found a linearization.
 // - kProvenEmpty: it proved that there is none.
-// - kLost: the beam search gave up, so the exhaustive search must decide.
-// - kBudget: it reached its limit on states or memory.
+// - kLost: the fast search gave up.
+// - kBudget: it reached its limit on work or memory.
 enum class PassEnd : uint8_t { kFound, kProvenEmpty, kLost, kBudget };
 
 // Searches for a linearization of one counter's history. Each instance can be used for only one
@@ -116,15 +118,14 @@ class Search {
     Layer layer;
     // The number of steps that led to the states in `layer`.
     size_t depth;
-    // True if `layer` holds every state that is possible at this depth. False if some may have been
-    // skipped to save time.
+    // True if the search had tried every possibility up to this point. False if it may have skipped
+    // some to save time.
     bool complete;
   };
 
-  // Frees memory by forgetting which operations led to each state. Afterwards, the search can
-  // continue only from the states in `layer`.
-  // REQUIRES: write_trail() has already copied the operations that led to these states to the
-  // result.
+  // Frees memory by deleting the trails. A trail lists the operations that led to one state of the
+  // search. Afterwards, only the states in `layer` may still be used.
+  // REQUIRES: write_trail() has already copied their trails to the result.
   void forget_trails(Layer& layer) {
     space_.reset_trails();
     for (State& state : layer.states) state.trail = 0;
@@ -132,18 +133,18 @@ class Search {
 
   bool spend(uint64_t state_count = 1) { return budget_.spend(state_count); }
 
-  // Estimates how many search steps it costs to find unanswered increments that add up to a jump in
-  // the counter's value, such as +2 and +3 for a jump of 5.
+  // Estimates the cost, in search steps, of trying combinations of unanswered increments. For
+  // example, the search may try +2 and +3 together to explain why the counter rose by 5.
   uint64_t several_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
-    // The work grows with the number of pairs of a possible next operation and a kind of unanswered
-    // increment. Checking kPairsPerState such pairs counts as one search step.
+    // For each operation that could come next, the search tries each kind of unanswered increment.
+    // Every kPairsPerState of these tries count as one search step.
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
-  // Appends to `order` the operations that the search has put in order so far. The search will
-  // never undo them.
-  // REQUIRES: layer_ holds exactly one state, and every valid order passes through that state.
+  // Makes the search's progress so far permanent: appends the operations that it has chosen to
+  // `order`, and never backtracks past this point.
+  // REQUIRES: only one search state is left in layer_, and no alternative to it was skipped.
   void make_final(size_t depth, Linearization& order) {
     space_.copy(layer_, final_);
     if (space_.is_full()) return;
@@ -151,16 +152,16 @@ class Search {
     forget_trails(final_);
     forget_trails(layer_);
     final_depth_ = depth;
-    // The search will never undo the operations that it has ordered so far. So delete the copies of
-    // its earlier progress that it saved for backtracking.
+    // The search will never backtrack past this point, so it no longer needs the positions that it
+    // saved earlier.
     while (!snapshots_.empty()) drop_last_snapshot();
   }
 
   // Reports progress, and frees memory if necessary.
   void tidy_up() {
     budget_.settled(layer_.states[0].next - layer_.states[0].pending_count);
-    // For each state, the search stores a trail: the operations that led there. Once the trails
-    // take much memory, delete those of the states that are no longer in use.
+    // The search records which operations led to each of its states. These records are called
+    // trails. When they take up too much memory, delete the trails that are no longer needed.
     if (!space_.trails_are_many()) return;
     std::vector<Layer*> layers = {&layer_, &next_layer_};
     for (Snapshot& snapshot : snapshots_) layers.push_back(&snapshot.layer);
@@ -207,15 +208,17 @@ class Search {
         complete = complete && layer_.states.size() <= width;
         space_.cut(layer_, width);
         ++depth;
-        // After a dead end, each retry keeps more alternative orders of the operations, which is
-        // slow. Once the search is past the dead end, reset the retry count to make it fast again.
+        // Each retry makes the search more thorough, but also slower. Once the search has got past
+        // the point where it was stuck, reset the retry count to make it fast again.
         if (depth > trouble_depth) attempt_count = 0;
         tidy_up();
         continue;
       }
       if (complete) return PassEnd::kProvenEmpty;
       if (width == kWidthMax) return PassEnd::kLost;
-      // The search is stuck. Go back and try again, keeping more states than before.
+      // To save time, the search follows only some of the possible orders of the operations. All of
+      // these have failed. Return to a position that was saved earlier, and follow more orders this
+      // time.
       trouble_depth = std::max(trouble_depth, depth);
       go_back(back_min_ << attempt_count, &depth, &complete);
       ++attempt_count;
@@ -231,8 +234,9 @@ class Search {
     snapshots_.push_back({{}, depth, complete});
     space_.copy(layer_, snapshots_.back().layer);
     if (!space_.is_full()) return;
-    // Memory ran out, so drop the incomplete snapshot and some older ones. This is safe: if a
-    // snapshot is missing, the search simply backtracks to an earlier one.
+    // Memory ran out while saving the search's position. Delete the failed copy and some older
+    // saved positions. This is safe, because the search can always backtrack to an earlier position
+    // instead.
     drop_last_snapshot();
     space_.set_full(false);
     thin_out_snapshots();
@@ -255,8 +259,8 @@ class Search {
     snapshots_.pop_back();
   }
 
-  // Takes the search back to the newest snapshot that is at least `distance` steps old. Sets
-  // `*depth` and `*complete` to the values that they had there.
+  // Backtracks by at least `distance` steps, to the most recent saved position that is far enough
+  // back. Also restores `*depth` and `*complete` from that position.
   void go_back(size_t distance, size_t* depth, bool* complete) {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
@@ -269,11 +273,12 @@ class Search {
     *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
   }
 
-  // Extends each partial order of operations in layer_ by one successful increment, and writes the
-  // results to next_layer_. Returns false if the checker reaches its limit on work or memory.
-  // - `width`: how many of the results the caller will keep.
-  // - `several`: if true, always try to explain a jump of the counter by a sum of unanswered
-  //   increments. If false, try such sums only as a last resort.
+  // Takes one step of the search. layer_ holds the unfinished orders of operations. This function
+  // adds one successful increment to each, and stores the results in next_layer_. Returns false if
+  // the work or memory limit is reached.
+  // - `width`: how many results the caller will keep.
+  // - `several`: whether to try combinations of unanswered increments right away, rather than only
+  //   as a last resort.
   bool expand_beam(size_t width, bool several) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -286,17 +291,19 @@ class Search {
     // So avoid creating states that use more than those.
     const uint32_t spent_cap = spent_cap_of(next_layer_, width);
     for (size_t s = 0; s < layer_.states.size(); ++s) {
-      // This loop can append new states to layer_. The previous loop has tried the successful
-      // increments only on the original states, so try them on each new state here.
+      // layer_ grows while this loop runs, and the states from index state_count onwards are new.
+      // The old states have already been passed to expand_completed(), so do the same for each new
+      // one.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
       if (layer_.states[s].spent_count >= spent_cap) continue;
-      // If `several` is true, also try sums of unanswered increments, which is slow.
+      // If `several` is true, the call below also tries combinations of unanswered increments. That
+      // is slow, so charge the extra work to the budget first.
       if (several && !spend(several_cost(layer_.states[s]))) return false;
       space_.expand_directed(layer_, s, several, next_layer_);
     }
     if (!next_layer_.states.empty() || several) return true;
-    // No order could be extended. As a last resort, try sums of unanswered increments. For example,
-    // +2 and +3 together can explain why the counter jumped by 5.
+    // The search has found no way to continue. As a last resort, try combinations of unanswered
+    // increments. For example, +2 and +3 together could explain why the counter rose by 5.
     for (size_t s = 0; s < layer_.states.size(); ++s) {
       if (!spend(several_cost(layer_.states[s]))) return false;
       space_.expand_directed(layer_, s, true, next_layer_);
@@ -351,20 +358,20 @@ class Search {
     return PassEnd::kProvenEmpty;
   }
 
-  // Returns the current state that has come furthest through the history. If the search fails, the
-  // message to the user describes this state.
+  // The search follows several possible orders of the operations at once. This function returns the
+  // one that got furthest in time. If the search fails, the error message describes that one.
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {
-      // `limit` is a time in the history: the state explains all answers before this time.
+      // `limit` measures a state's progress: all operations that returned before this time have
+      // been put in order.
       if (state.limit > best->limit) best = &state;
     }
     return *best;
   }
 
-  // Returns the operations that the search has not yet put into their final order: all except those
-  // listed in `beginning`. The result is a history of its own. Its initial value is the counter's
-  // value after the listed operations.
+  // Returns a copy of the counter's history without the operations in `beginning`. In the copy, the
+  // counter starts at the value that those operations left.
   CounterOps ops_from_final(const Linearization& beginning) const {
     if (beginning.empty()) return input_;
     Linearization done = beginning;
@@ -392,8 +399,9 @@ class Search {
       const uint32_t p = layer_.pending[state.pending_begin + i];
       open_until = std::max(open_until, space_.ops()[p].ret);
     }
-    // The contradiction is probably near the point where the search got stuck. So first look only
-    // at the operations that had returned by then. If that fails, include more and more later ones.
+    // Look for operations that contradict each other. They are probably near the time at which the
+    // search got stuck, so first consider only the operations up to that time. If no contradiction
+    // turns up, extend the time range.
     for (const int64_t time : {state.limit, open_until, kTimeMax}) {
       const std::vector<uint32_t> found = find_contradiction(rest, time, beam_width_);
       if (!found.empty()) return found;
@@ -471,9 +479,8 @@ class Search {
   const CounterOps& input_;
   const size_t beam_width_;
   const size_t width_min_;
-  // The number of steps after which the search saves its position again. If the search later
-  // reaches a dead end, it can go back to a saved position and try other orders of the operations,
-  // instead of starting from the beginning.
+  // The search saves a snapshot of its progress once every this many steps. At a dead end, it can
+  // then go back to a snapshot instead of starting over.
   const size_t snapshot_distance_;
   // The minimum number of steps that the search goes back when it reaches a dead end. This distance
   // doubles with each failed retry, and is reset once the search gets further than ever before.
@@ -481,9 +488,9 @@ class Search {
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
-  // The point in the search that every valid order of the operations must pass through, stored as a
-  // Layer with one state. The operations before this point are already in the result, and are never
-  // undone.
+  // The search never backtracks beyond this point, because every valid order of the operations
+  // passes through it. The operations before this point are already in the result. This Layer holds
+  // exactly one search state.
   Layer final_;
   size_t final_depth_ = 0;
   Layer layer_;

@@ -6,12 +6,12 @@
 namespace tally::sim {
 namespace {
 
-// Limits how many operations are drawn in the picture of a history. The picture of a correct
-// history may add failed requests and other operations that had no effect, up to twice this number
-// in total.
+// The HTML report draws at most this many operations of a history. Exception: if the checker found
+// no violation, operations that had no effect (such as failed requests) are drawn too, and the
+// total may be twice as high.
 constexpr size_t kShownMax = 300;
-// Limits the size of the picture of a history that is not linearizable. Around each operation that
-// is involved in the violation, at most this many earlier and this many later operations are drawn.
+// When the checker finds a violation, its HTML report shows the offending operations. For context,
+// it also shows up to this many operations before and after each of them.
 constexpr size_t kAroundMax = 40;
 
 // Chooses which operations to draw for a history without a violation:
@@ -38,9 +38,9 @@ void choose_from_start(const History& history, const CheckResult& result,
   }
 }
 
-// Chooses the operations to draw if there is a violation. `marked` contains the operations that are
-// involved in the violation. The picture shows them, and the operations that were invoked shortly
-// before and after each of them.
+// A history can be too long to show in full, so the checker's HTML report shows only the part
+// around a violation. This function selects that part. It takes the operations involved in the
+// violation (`marked`), and adds their nearest neighbors in time.
 void choose_around(const History& history, const std::vector<size_t>& marked,
                    const std::vector<size_t>& by_invoke, Segment& segment) {
   std::vector<bool> chosen(history.size(), false);

@@ -29,7 +29,8 @@ void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint
                 uint32_t shift) {
   std::array<uint32_t, kDigitCount> cursors{};
   auto digit = [&](const SortKey& key) {
-    // Subtracting the smallest value, `low`, gives numbers with fewer digits, and so saves passes.
+    // Subtract the smallest key, `low`, because radix sort is faster on numbers with fewer digits.
+    // For example, the keys 1000001 to 1000009 become 0 to 8.
     return static_cast<size_t>((key.pre - low) >> shift) & (kDigitCount - 1);
   };
   for (const SortKey& key : from) ++cursors[digit(key)];
@@ -42,11 +43,12 @@ void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint
   for (const SortKey& key : from) to[cursors[digit(key)]++] = key;
 }
 
-// Sorts `keys` by SortKey::pre in linear time. For equal values, reads come before increments.
-// REQUIRES: all values of `pre` lie between `low` and `high`.
+// Sorts `keys` in linear time by their field `pre`, which is usually the counter's value before the
+// operation. In a tie, reads come before increments.
+// REQUIRES: low <= key.pre <= high for every key.
 void radix_sort(std::vector<SortKey>& keys, uint64_t low, uint64_t high) {
-  // A radix sort handles the least important criterion first. So begin by moving the reads before
-  // the increments.
+  // First move all reads in front of the increments. The sort by value below is stable, so a read
+  // will stay ahead of any increment with the same value.
   std::vector<SortKey> other(keys.size());
   size_t get_count = 0;
   for (const SortKey& key : keys) get_count += key.is_increment == 0;
@@ -54,8 +56,8 @@ void radix_sort(std::vector<SortKey>& keys, uint64_t low, uint64_t high) {
   size_t increments = get_count;
   for (const SortKey& key : keys) other[key.is_increment == 0 ? gets++ : increments++] = key;
   keys.swap(other);
-  // Then sort by value, one digit per pass, beginning with the lowest. A pass keeps keys with equal
-  // digits in order, so it does not undo the earlier passes.
+  // Sort the keys by value, one digit at a time, starting with the lowest digit. This works because
+  // radix_pass() is stable: keys with the same digit keep their order.
   for (uint32_t shift = 0; shift < 64 && ((high - low) >> shift) != 0; shift += kDigitBits) {
     radix_pass(keys, other, low, shift);
     keys.swap(other);

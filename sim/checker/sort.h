@@ -19,10 +19,9 @@ struct SortKey {
   uint32_t slot;          // the position of the operation in CounterOps::completed
 };
 
-// Fills `keys` with the successful operations, sorted by the value that each one started from. For
-// equal values, the reads come first, in order of invocation.
-//
-// Set `upside_down` for a falling counter, to put the highest value first.
+// Sorts the successful operations by the counter's value just before each operation, and writes the
+// result to `keys`. In a tie, reads come first, in order of invocation. The lowest value comes
+// first, unless `upside_down` is set (use this for a counter that counts down).
 void sort_completed(const std::vector<Completed>& completed, bool upside_down,
                     std::vector<SortKey>& keys);
 

@@ -13,8 +13,8 @@ namespace {
 
 // A special value for positions in lists. It means that there is no such element.
 constexpr size_t kNone = ~size_t{0};
-// Marks an element of scratch_pending_ as deleted, after the search has executed that operation.
-// All marked elements are later removed together, which is faster than removing them one by one.
+// A marker for deleted entries in a list of pending operations. Marking entries and then erasing
+// them all at once is faster than erasing them one by one.
 constexpr uint32_t kTaken = ~uint32_t{0};
 // The search must check each new state for duplicates. Up to this number of existing states, it
 // simply compares the new state with each of them. With more states, it uses a hash table.
@@ -112,8 +112,8 @@ void StateSpace::make_start(Layer& layer) {
   scratch_used_.assign(classes_.size(), 0);
   trail_begin_ = 0;
   limit_holds_ = false;
-  // Begin the order of operations with those that need no change of the counter, such as an early
-  // read that returned the initial value. Postponing them would never help.
+  // Some operations can be applied right away without changing the counter, such as an early read
+  // that returned the initial value. Apply them now, because postponing them never helps.
   settle();
   add_scratch(layer, 0);
 }
@@ -127,9 +127,9 @@ void StateSpace::settle() {
   } while (take_observers());
 }
 
-// Finds the operations that the search may now apply, and appends them to scratch_pending_. The
-// search may apply operation B once it has applied every operation that returned before B was
-// invoked.
+// If operation A finished before operation B started, the search must apply A before B. This
+// function finds the operations that have nothing left to wait for, and adds them to the list of
+// operations that may come next (scratch_pending_).
 void StateSpace::enable() {
   if (!limit_holds_) {
     scratch_.limit = kTimeMax;
@@ -142,18 +142,19 @@ void StateSpace::enable() {
   }
 }
 
-// Appends to the order that is being built every pending read or rejected increment whose answer is
-// correct at the counter's current value. Returns true if there were any.
-//
-// After a call that returns false, scratch_candidates_ lists the successful increments that can
-// come next. For example, an increment from 5 to 7 can come next only if the counter is 5.
+// Applies the pending operations that only observed the counter's current value. If the counter is
+// 5, these are the reads that returned 5, and the rejected increments that would indeed fail at 5.
+// Returns true if there were any.
+// Otherwise, scratch_candidates_ afterwards lists the successful increments that can come next:
+// those that start from 5.
 bool StateSpace::take_observers() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
   }
   size_t match_count = 0;
-  // For speed, first make a shortlist in a loop without branches. It holds the operations that
-  // started from the counter's current value, and all rejected increments.
+  // Quickly narrow down which operations could come next: keep those that saw the counter's current
+  // value, and all rejected increments. The second loop checks them properly. This loop avoids
+  // branches for speed.
   for (uint32_t i = 0; i < scratch_pending_.size(); ++i) {
     const SearchOp& op = ops_[scratch_pending_[i]];
     scratch_candidates_[match_count] = i;
@@ -179,8 +180,9 @@ bool StateSpace::take_observers() {
   return taken_count > 0;
 }
 
-// Lets the successful increment ops_[p] take effect in the search state that is being built.
-// REQUIRES: the caller has already removed `p` from the waiting operations (scratch_pending_).
+// The search replays the operations on a simulated counter, to test whether their order is valid.
+// This function replays one successful increment, ops_[p].
+// REQUIRES: the caller has already removed `p` from the list of pending operations.
 void StateSpace::take_increment(uint32_t p) {
   scratch_.value = ops_[p].post;
   scratch_.lateness += since_first_invoke(ops_[p].ret) >> lateness_shift_;
@@ -191,8 +193,9 @@ void StateSpace::take_increment(uint32_t p) {
 // - The counter has the same value.
 // - The same operations have taken effect. Increments with an unknown outcome are not compared.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
-  // For speed, compare `lateness` first. It is computed from the successful increments that have
-  // taken effect, so it acts as a checksum: if it differs, the states cannot match.
+  // `lateness` is the sum of the return times of the successful increments applied so far. If two
+  // states have different sums, they cannot have applied the same increments. This check is cheap,
+  // so it comes first.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
@@ -208,9 +211,9 @@ bool StateSpace::spent_no_more(const uint32_t* used) const {
   return true;
 }
 
-// Records that an operation takes effect next, in the order that the search is currently trying.
-// `index` is the operation's position in the history. If memory runs out, the function only sets
-// full_, and the unfinished search state is later discarded.
+// Appends an operation to the order that the search is trying. `index` is the operation's position
+// in the history. If memory runs out, this function only sets a flag (full_), and the search later
+// discards the incomplete order.
 void StateSpace::push_trail_op(uint32_t index) {
   if (trail_ops_.size() == trail_ops_.capacity() && !budget_.make_room(trail_ops_, 1)) {
     full_ = true;
@@ -241,8 +244,9 @@ void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
     return;
   }
   scratch_.trail = static_cast<uint32_t>(trails_.size());
-  // `parent` is the trail of the state that the new state extends. Link to it, so that the whole
-  // order of operations can be traced back later.
+  // Record which operations led to the new state. Store only the newly added operations, plus a
+  // link (`parent`) to the earlier ones. The full order can later be rebuilt by following these
+  // links.
   trails_.push_back({parent, trail_begin_, static_cast<uint32_t>(trail_ops_.size())});
   scratch_.pending_begin = layer.pending.size();
   scratch_.pending_count = static_cast<uint32_t>(scratch_pending_.size());
@@ -315,8 +319,9 @@ void StateSpace::rebuild_table(Layer& layer) {
   for (size_t s = 0; s < layer.states.size(); ++s) put_into_table(layer, s);
 }
 
-// Begins to build a new search state, by copying layer.states[s] into scratch_. Pass kNone as
-// `skip` to copy all of its pending operations.
+// Copies the search state layer.states[s] into scratch_, as the starting point for a new state.
+// `skip` is the position of one pending operation to leave out of the copy, or kNone to leave out
+// nothing.
 void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   scratch_ = layer.states[s];
   const uint32_t* begin = layer.pending.data() + scratch_.pending_begin;
@@ -340,8 +345,11 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
 bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const AmbiguousClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
-  // Check three things: one of these identical increments is still unused, it need not wait for an
-  // earlier operation, and its result is within the bounds that the client set.
+  // `cls` is a group of identical increments, of which `used` have been applied. Another one can be
+  // applied only if:
+  // - there is one left,
+  // - every operation that finished before it started has been applied, and
+  // - the result is within the bounds that the client set.
   return used < cls.invokes.size() && cls.invokes[used] <= layer.states[s].limit &&
          cls.admits(value);
 }
@@ -366,9 +374,9 @@ std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
           static_cast<size_t>(high - classes_.begin())};
 }
 
-// Returns true if the increments ops_[other] and ops_[p] make the same change, such as from 5 to 7,
-// and ops_[other] was answered earlier. If both could come next, the search needs to try only
-// ops_[other], because two such increments can swap places.
+// Returns true if increment `other` makes the same change as increment `p` (such as from 5 to 7),
+// but finished earlier. If both could come next, it is enough to try `other`: any valid order that
+// starts with `p` stays valid if the two are swapped.
 bool StateSpace::covers(uint32_t other, uint32_t p) const {
   const SearchOp& x = ops_[other];
   const SearchOp& y = ops_[p];
@@ -410,8 +418,9 @@ void StateSpace::expand_closure(Layer& layer, size_t s) {
     extra_work_ += classes_.size() + scratch_pending_.size();
     use(c);
     settle();
-    // A layer holds the search states with the same number of successful increments. An unanswered
-    // increment does not change that number, so the new state goes into the same layer.
+    // The search sorts its states into layers: layer N holds the states that have applied N
+    // increments that the server confirmed. The increment above was never confirmed, so N does not
+    // change, and the new state stays in `layer`.
     add_scratch(layer, parent);
   }
 }
@@ -441,10 +450,11 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   const State state = layer.states[s];
   for (size_t i = 0; i < state.pending_count; ++i) {
     const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
-    // Skip the operation if it gives unanswered increments no new value to aim for: a rejected
-    // increment reports no exact value, and an operation that saw the current value already fits.
+    // The code below tries to bring the counter to the value that `op` saw. Skip `op` if the
+    // counter already has that value, or if `op` was rejected and so reported no value.
     if (op.kind == SearchOp::Kind::kRejected || op.pre == state.value) continue;
-    // Look for unanswered increments that bring the counter to op.pre, the value that `op` saw.
+    // Suppose that the counter is 3, but `op` saw 5. A request to add 2 may have timed out and
+    // still taken effect, which would explain this. Look for such requests.
     const auto [low, high] = classes_of(__int128{op.pre} - state.value);
     if (low == high && !several) continue;
     const uint32_t* pending = layer.pending.data() + state.pending_begin;
@@ -462,14 +472,15 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   }
 }
 
-// Looks for several unanswered increments that together bring the counter to the value that an
-// operation saw. If the counter is 3 and a read returned 9, then 3+2+2+2 or 3+1+5 would work. Adds
-// a new search state for each combination that it finds.
+// Tries to explain the value that an operation saw by a sum of several unanswered increments. For
+// example, if the counter is 3 and a read returned 9, the missing 6 could be 2+2+2 or 1+5. The
+// search gets a new state to explore for each combination found.
 void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
   const State state = layer.states[s];
-  // `i` is a position in this state's list of operations that may come next.
+  // Each search state has a list of the operations that may come next, which starts at
+  // `pending_begin`. Get the i-th operation of that list.
   const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
   const __int128 missing = __int128{op.pre} - state.value;
   for (size_t c = 0; c < classes_.size(); ++c) {
@@ -485,13 +496,13 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   }
 }
 
-// Adds a search state that continues layer.states[s] with the unanswered increments in `batch`,
-// followed by one answered operation. For example, if the counter is 3, an unanswered +2 can be
-// followed by a read that returned 5.
+// Suppose that the counter is 3 in layer.states[s], but pending operation `i` is a read that
+// returned 5. The caller has found unanswered increments (`batch`) that make up the difference.
+// This function applies those increments and then the operation, and stores the result as a new
+// search state.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
-  // `i` is a position in this state's list of operations that may come next. `p` is the position of
-  // the same operation in ops_.
+  // Look up the i-th pending operation of state `s`. `p` is the position of that operation in ops_.
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
   const bool is_increment = ops_[p].kind == SearchOp::Kind::kIncrement;
   load_scratch(layer, s, is_increment ? i : kNone);
@@ -502,8 +513,9 @@ void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& bat
     take_increment(p);
   }
   settle();
-  // All states in a layer have applied the same number of successful increments. So the new state
-  // belongs in `next` only if it has applied one more.
+  // The search groups its states by how many successful increments they have applied. If the new
+  // state has just applied one more, it goes into the next group (`next`). Otherwise, it stays in
+  // the current group (`layer`).
   add_scratch(is_increment ? next : layer, parent);
 }
 
@@ -581,7 +593,8 @@ void StateSpace::reset_trails() {
 }
 
 void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
-  // Mark the trails that are still in use, by setting their element of `places` to 1.
+  // Each search state has a trail: the list of operations that led to it. First find the trails
+  // that are still needed, and set places[t] to 1 for each such trail t.
   std::vector<uint32_t> places;
   if (!budget_.make_room(places, trails_.size())) return;
   places.assign(trails_.size(), 0);
@@ -594,8 +607,9 @@ void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
   for (size_t t = trails_.size(); t-- > 1;) {
     if (places[t] != 0) places[trails_[t].parent] = 1;
   }
-  // Move the marked trails to the front. From here on, `places` receives the new position of each
-  // trail.
+  // Compact trails_ by moving the entries that are kept to the front. So far, places[t] only said
+  // whether to keep entry t. The loop overwrites this flag with the entry's new position, which is
+  // needed to update the links to the entry.
   places[0] = 0;
   uint32_t trail_count = 1;
   uint32_t op_count = 0;

@@ -43,8 +43,11 @@ namespace tally::sim::checker {
 struct SearchOp {
   enum class Kind : uint8_t { kIncrement, kGet, kRejected };
 
-  // For a successful operation, the counter's value before and after it. For a rejected increment,
-  // the range of counter values at which it would have succeeded.
+  // The meaning of these two fields depends on the kind of operation:
+  // - A read that returned 5 has pre = post = 5.
+  // - An increment from 5 to 7 has pre = 5 and post = 7.
+  // - An increment that was rejected as out of bounds would have succeeded at any counter value
+  //   from `pre` to `post`.
   int64_t pre;
   int64_t post;
   int64_t invoke;
@@ -52,10 +55,8 @@ struct SearchOp {
   uint32_t index;  // position in the history
   Kind kind;
 
-  // Returns true in two cases, in which this operation could have seen the counter at `value`
-  // without changing it:
-  // - It is a read that returned `value`.
-  // - It is a rejected increment, and adding it to `value` would indeed go out of bounds.
+  // Returns true if this operation is a read that returned `value`, or a rejected increment that
+  // would indeed go out of bounds if the counter were at `value`.
   bool observes(int64_t value) const {
     if (kind == Kind::kGet) return pre == value;
     return kind == Kind::kRejected && (value < pre || value > post);
@@ -92,15 +93,17 @@ struct AmbiguousClass {
 // The `_begin` and `_count` fields say which part of each vector belongs to this state.
 struct State {
   int64_t value = 0;
-  // The time up to which the search has put all answered operations in order: the earliest return
-  // time among the remaining ones. An operation that was invoked after this time cannot come next.
+  // The earliest return time of any answered operation that the search has not applied yet. An
+  // operation that was invoked after this time cannot come next, because that earlier operation
+  // must go first.
   int64_t limit = 0;
-  // The sum of the return times of the successful increments ordered so far, scaled down to prevent
-  // an overflow. The search prefers states with a low sum, because an increment that returned early
-  // blocks more operations until it is ordered.
+  // A score for choosing between search states; lower is better. It is the sum of the return times
+  // of the successful increments applied so far, scaled down to avoid overflow. Increments that
+  // returned early should be applied first, because more operations have to wait for them.
   uint64_t lateness = 0;
-  // The position in StateSpace::ops() of the first operation that was invoked after `limit`. The
-  // list is sorted by invocation time, so this operation and all later ones must still wait.
+  // The index of the first operation that cannot be applied yet, because an operation that finished
+  // before it started has not been applied. The operations are sorted by start time, so all later
+  // ones cannot be applied either.
   uint32_t next = 0;
   uint32_t spent_count = 0;  // how many increments with an unknown outcome have taken effect
   // Identifies the sequence of operations that led to this state. It is an index into
@@ -112,8 +115,9 @@ struct State {
   size_t candidate_begin = 0;  // position in Layer::candidates
 };
 
-// The search states in which the same number of successful increments have taken effect, though not
-// necessarily the same ones. Each step of the search builds the next Layer.
+// One level of a breadth-first search for a valid order of the operations. Layer N holds the states
+// that have applied N successful increments. For example, if increments A and B ran concurrently,
+// layer 1 may hold one state that has applied A, and another that has applied B.
 struct Layer {
   // No state is stored twice, even if several orders of the operations lead to it.
   std::vector<State> states;
@@ -154,15 +158,16 @@ class StateSpace {
   // solution, so finding no linearization does not prove a violation.
   bool is_full() const { return full_; }
   void set_full(bool full) { full_ = full; }
-  // Returns how many additional search steps the caller should count for slow work, such as
-  // comparing long lists, that was done since the last call.
+  // The search may take only a limited number of steps, and slow work (such as comparing long
+  // lists) counts as extra steps. Returns the number of extra steps since the last call.
   uint64_t take_extra_work();
 
   // Pass this to set_variant_count_max() to turn its limit off, which is also the default. An
   // exhaustive search must run without that limit, or it could miss a solution.
   static constexpr size_t kNoLimit = ~size_t{0};
-  // Limits how many variants of one state are kept, because there can be very many. Variants
-  // explain the same answers by different unanswered increments, such as +2 and +3 instead of +5.
+  // Suppose that the counter rose by 5 while several increments got no answer. The cause could be a
+  // +5, or a +2 and a +3, and so on. There can be very many such explanations (variants), so this
+  // function tells the search to keep at most `count` of them.
   void set_variant_count_max(size_t count) { variant_count_max_ = count; }
 
   // Makes the search's starting state the only element of `layer.states`.
@@ -177,8 +182,9 @@ class StateSpace {
   // successful. Tries each such increment that can take effect next, and adds the resulting states
   // to `next`.
   void expand_completed(const Layer& layer, size_t s, Layer& next);
-  // Adds to `layer` a new state for each unanswered increment that can take effect next in
-  // layer.states[s].
+  // An increment that got no answer may still have taken effect. This function tries each such
+  // increment as the next operation after the search state layer.states[s], and adds the resulting
+  // states to `layer`.
   void expand_closure(Layer& layer, size_t s);
   // Assumes that an increment with an unknown outcome took effect, but only where this explains the
   // answer to another operation. For example, suppose that the counter is 3 in state `s`, and that
@@ -197,8 +203,8 @@ class StateSpace {
   // Frees the memory of the layer and leaves it empty.
   void free(Layer& layer);
 
-  // Appends to `order` the operations that led to a state of the search, from first to last. For
-  // example, call write_trail(state.trail, order).
+  // Appends the operations of a trail to `order`, from first to last. A trail is the sequence of
+  // operations that the search applied to reach a state. Pass that state's `trail` field.
   void write_trail(uint32_t trail, Linearization& order) const;
   // Deletes all trails. A trail lists the operations that led to a state of the search. Afterwards,
   // the caller must set State::trail to 0 in every state that is still in use. Otherwise, those
@@ -217,19 +223,23 @@ class StateSpace {
   struct Trail {
     // The position of the earlier trail in trails_.
     uint32_t parent;
-    // The added operations are the range [begin, end) of trail_ops_.
+    // A trail is a list of operations. It stores only those that come after its parent trail: if
+    // the parent is "A, B", then "A, B, C" stores just C. These operations are in trail_ops_, in
+    // the range [begin, end).
     uint32_t begin;
     uint32_t end;
   };
 
-  // A few increments with an unknown outcome that the search lets take effect together, such as
-  // "+2, +2, +2" or "+2, +5".
+  // Suppose that the counter was 3, and then a read returned 9. Three increments of +2 that never
+  // got an answer would explain this. A Batch is such a group of unanswered increments, which the
+  // search applies in one step.
   struct Batch {
     // The batch begins with `first_count` identical increments from classes_[first_class].
     size_t first_class;
     uint32_t first_count;
-    // If the batch ends with one increment of a different kind, such as the +5 in "+2, +5", this is
-    // the position of that kind in classes_. Otherwise, it is kNone.
+    // A batch is either one increment repeated ("+2, +2, +2") or two different increments ("+2,
+    // +5"). In the first case, this field is kNone. In the second case, it identifies the +5, as an
+    // index into the list of distinct increments (classes_).
     size_t second_class;
   };
 
@@ -277,16 +287,16 @@ class StateSpace {
   std::vector<AmbiguousClass> classes_;  // sorted by (delta, lower, upper)
   std::vector<Trail> trails_;            // element 0 is an empty order, with which all others begin
   std::vector<uint32_t> trail_ops_;
-  // The search builds each new State here, before it stores the State in a Layer. The vectors below
-  // whose names begin with scratch_ belong to this State too.
+  // The search state that is currently being built. Its lists are kept separately, in the scratch_*
+  // vectors below.
   State scratch_;
-  // scratch_.limit caches the earliest return time among the pending operations, which is slow to
-  // recompute. This flag is true while the cached time is valid. Code that removes the operation
-  // with that return time must clear the flag.
+  // True while scratch_.limit is up to date. That field caches the earliest return time of all
+  // pending operations, which is slow to compute. Set this flag to false when you remove the
+  // operation that returned first.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
-  // The successful increments that can come next in the order that is being built, as positions in
-  // scratch_pending_. Only the first scratch_.candidate_count elements are valid.
+  // The successful increments that the search can apply next, as indexes into scratch_pending_.
+  // Only the first scratch_.candidate_count elements are valid.
   std::vector<uint32_t> scratch_candidates_;
   std::vector<uint32_t> scratch_used_;
   // Temporary buffers. They are members only so that their memory is reused between calls.

@@ -47,8 +47,9 @@ std::string operation_error(const Operation& op) {
   return {};
 }
 
-// Returns true if each client's operations are listed in order, with rising sequence numbers and no
-// overlap in time. False proves nothing: the history may be valid but unsorted.
+// A quick test that no client reuses a sequence number or runs two operations at once. Returns true
+// if the history passes. The test expects each client's operations to be listed in order, so it can
+// return false for a valid but unsorted history.
 bool lanes_are_in_order(const History& history) {
   // Describes the most recent operation of one client. `goes_on` is true if that operation has
   // returned. Only then may the client start another one.
@@ -71,9 +72,9 @@ bool lanes_are_in_order(const History& history) {
   return true;
 }
 
-// Returns the position of the first operation whose client has used the same sequence number
-// before, or kNone if there is none.
-// REQUIRES: `order` contains the numbers 0 to history.size() - 1. The function reorders them.
+// Finds the first operation that reuses one of its client's sequence numbers. Returns its index in
+// `history`, or kNone if there is none.
+// REQUIRES: `order` holds each index of `history` once. The function sorts it as scratch space.
 size_t first_duplicate(const History& history, std::vector<size_t>& order) {
   std::sort(order.begin(), order.end(), [&](size_t a, size_t b) {
     const Operation& x = history[a];
@@ -117,8 +118,8 @@ std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size
     if (history[before].client != history[after].client) continue;
     if (!ends_lane(before) && end_of(before) <= history[after].invoke_ns) continue;
     const std::pair<size_t, size_t> found{std::max(before, after), std::min(before, after)};
-    // If several pairs of operations overlap, report the pair that a reader of the history would
-    // notice first: the one whose later operation has the lowest position.
+    // If there are several overlaps, report the one that you would notice first when reading the
+    // history from top to bottom.
     if (found.first < first.first) first = found;
   }
   return first;
@@ -193,8 +194,9 @@ class Replay {
   }
 
  public:
-  // In the order that the checker has found, the operations on each counter must be contiguous.
-  // Returns the name of a counter that breaks this rule, or an empty string if there is none.
+  // Checks that the replayed operations were grouped by counter. For the counters a and b, the
+  // sequence "a, a, b" is fine, but "a, b, a" is not. Returns the name of the scattered counter
+  // (here "a"), or an empty string if there is none.
   std::string scattered_counter() {
     std::sort(counters_.begin(), counters_.end(),
               [](const std::string* a, const std::string* b) { return *a < *b; });

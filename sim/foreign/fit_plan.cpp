@@ -11,9 +11,10 @@
 namespace tally::sim {
 
 bool is_allowed(const System& system, FaultKind kind) {
-  // These three faults work only for Tally with one Raft group. LOST_WRITE and NEW_DISK depend on
-  // the format of Tally's files. FALSE_ALARM, a false report that a node has died, depends on how
-  // Tally watches its connections.
+  // The simulator can also test systems other than Tally, but three faults work only for Tally
+  // itself, with one Raft group:
+  // - LOST_WRITE and NEW_DISK need to know the format of Tally's files.
+  // - FALSE_ALARM tricks Tally's connection monitoring into believing that a node has died.
   const bool needs_tally = kind == LOST_WRITE || kind == NEW_DISK || kind == FALSE_ALARM;
   return !needs_tally && system.survives(kind);
 }

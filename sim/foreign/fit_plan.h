@@ -13,13 +13,13 @@ bool is_allowed(const System& system, FaultKind kind);
 // Adapts `params` to the system under test. Switches off the kinds of faults that the system does
 // not allow. Also calls System::adjust(), in which the system can change any other parameter.
 void fit_params(const System& system, Params& params);
-// Returns the defaults for parameters that a scenario does not set. They describe a run without
-// faults, and are adapted to the system under test. `run` is used only to find out which system
-// that is.
+// A scenario need not set every parameter. This function returns the defaults for the rest, which
+// describe a "calm" run, without any faults. The defaults depend on which system is being tested,
+// and the function reads `run` only to find that out.
 Params calm_params_for(const Params& run);
-// Adapts `plan`, the faults chosen for a run, to `system`. Removes the faults that the system does
-// not allow. A fault that waits for an event that only Tally reports will instead wait for a
-// general event, such as a leader's election.
+// Adapts the faults in `plan` so that they work for `system`. Removes all faults that `system` does
+// not allow. If a fault is triggered by a Tally-specific event, replaces the trigger with a general
+// event, such as a leader election.
 void fit_plan(const System& system, std::vector<Fault>& plan);
 
 }  // namespace tally::sim

@@ -15,8 +15,10 @@
 
 namespace tally::sim {
 
-// The events that can trigger a fault in a system other than Tally. The system need not report
-// them, because ForeignHost detects them by watching the node's status.
+// The simulator can inject a fault right after an event, for example crash a node that has just
+// become the leader. Tally's nodes report such events themselves, but other Raft implementations do
+// not. This array lists the events that ForeignHost can detect for them, by watching a node's
+// status.
 inline constexpr std::array kGeneralNotes = {NoteKind::recovered,
                                              NoteKind::higher_term_seen,
                                              NoteKind::became_candidate,
@@ -77,9 +79,9 @@ class ForeignHost final : public Host, private NodeEnv {
   void trace(std::string_view text) override;
   void violate(std::string_view rule, std::string details) override;
 
-  // Returns true if the simulated process has stopped or crashed. The simulator cannot interrupt
-  // the node's code in the middle of a function, so the host must ignore whatever that code still
-  // does.
+  // Returns true if the simulated process has stopped or crashed. The node's code may still be
+  // running, because the simulator cannot abort a function call halfway. The host must then ignore
+  // everything that the node does.
   bool has_ended() const { return has_stopped_ || is_crashing(); }
   void note(NoteKind kind, std::string_view format, uint64_t a, uint64_t b = 0);
   void note_role(const NodeStatus& now);
@@ -103,8 +105,9 @@ class ForeignHost final : public Host, private NodeEnv {
   // The node's status before its current step. Comparing it with the new status shows what the step
   // has changed.
   NodeStatus before_;
-  // What the node did in its last step, such as becoming the leader. notes_ lists this as events,
-  // which can trigger faults. step_text_ describes it in words, for the trace.
+  // The events from the node's last step, such as "became leader", in two forms:
+  // - notes_ is for the simulator, which can start a fault when a certain event happens.
+  // - step_text_ is for people, who read it in the trace.
   std::vector<Note> notes_;
   std::string step_text_;
   // Collects the texts that the node passes to trace() while it runs. When the node has finished

@@ -38,8 +38,8 @@ class GeneralOracles final : public Oracles {
  private:
   // An entry that at least one node has committed.
   struct Committed {
-    // The first node that committed the entry. kNoNode if the simulator never saw the entry,
-    // because a node committed it and replaced it with a snapshot in the same step.
+    // The first node that committed this entry. It is kNoNode if that node compacted the entry into
+    // a snapshot before the simulator could read it from the log.
     NodeId node;
     // The term in which that node committed the entry.
     Term committed_in;
@@ -47,8 +47,9 @@ class GeneralOracles final : public Oracles {
     Term term;
     uint64_t hash = 0;
   };
-  // A hash of the counters after a certain log entry, and the first node that was seen with it.
-  // Every other node must have the same hash after the same entry.
+  // After applying the same log entry, all nodes must have the same counters. This struct records
+  // the first node that applied the entry, and the hash of its counters, to compare the other nodes
+  // against.
   struct State {
     NodeId node;
     uint64_t hash = 0;

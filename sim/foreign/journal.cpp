@@ -30,8 +30,9 @@ std::vector<std::string> Journal::recover() {
   // Any bytes after the last valid record come from a write that a crash interrupted.
   if (size_ < *size) {
     phase_ = Phase::kWrite;
-    // Cut these bytes off. Otherwise a later recovery could find an intact record among them, and
-    // mistake it for the next record of the journal.
+    // Truncate the file after the last valid record. Suppose that a crash left record 5 broken, but
+    // record 6 intact. If we only overwrote record 5 with a new record, the next recovery could go
+    // on to read the stale record 6.
     disk_.truncate(file_, size_, token_);
   }
   return records;

@@ -32,8 +32,9 @@ class Journal {
   // Begins to write the added records. Does nothing while the disk is still busy with earlier
   // records, so call this function each time that the node wakes up.
   void flush();
-  // The disk reports its results to the node, not to the journal. When a result carries the
-  // journal's token, the node must call this function on success, and must stop on failure.
+  // The node must call this function whenever one of the journal's disk operations has succeeded,
+  // because the disk notifies only the node. The node recognises these operations by the token that
+  // it passed to the constructor. If one of them fails, the node must stop.
   void on_disk_done();
   // Returns true if all added records are durable.
   bool is_durable() const { return waiting_.bytes.empty() && writing_.bytes.empty(); }

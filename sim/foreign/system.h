@@ -27,11 +27,9 @@ namespace tally::sim {
 // A message from one node to another node.
 struct SystemMessage {
   std::string bytes;
-  // The kind of the message, such as "Prepare". A scenario can use this name to lose or delay only
-  // these messages.
-  //
-  // If Tally has a MessageType of the same name, such as "HEARTBEAT", pictures of the run draw the
-  // message like one of that type.
+  // The kind of the message, such as "Prepare". A scenario can use this name to drop or delay only
+  // messages of this kind. If you use one of Tally's own message names, such as "HEARTBEAT",
+  // diagrams of the run draw your message in the same style as Tally's.
   std::string name = "message";
   // A description of the message for the trace. If it is empty, the trace shows the field `name`
   // instead.
@@ -145,16 +143,17 @@ class SystemNode {
   // the voters never change.
   virtual std::optional<std::vector<NodeId>> voters() const { return std::nullopt; }
 
-  // ---- Optional: commands of an administrator. They can disturb a system, so the simulator
-  // injects them at random, as faults. To enable one, make System::survives() return true for its
-  // FaultKind.
+  // ---- Optional: administrator commands. The simulator calls these functions at random times, to
+  // test that they do not break your system. It treats each command as a kind of fault, and uses it
+  // only if System::survives() returns true for that kind.
 
   // TRANSFER: this node, the leader, should hand leadership over to the node `to`.
   virtual void transfer_leadership(NodeId /*to*/) {}
   // TAKE_SNAPSHOT: this node should take a snapshot now.
   virtual void take_snapshot() {}
-  // CHANGE_MEMBERS: this node, the leader, should make `voters` the only voters. The simulator
-  // repeats the call, so one step of the change per call is enough.
+  // Called on the leader to change the group's voters to exactly `voters`. The change need not be
+  // done in one call, because the simulator keeps calling. For example, to get from {1, 2} to {1,
+  // 3}, you can add node 3 now and remove node 2 later. Used by the fault CHANGE_MEMBERS.
   virtual void change_voters(const std::vector<NodeId>& /*voters*/) {}
 };
 
@@ -171,8 +170,9 @@ class System {
   // Returns true if the system promises to survive this kind of fault, so the simulator may inject
   // it. The default is true only for network faults, crashes, pauses, clock jumps and slow disks.
   virtual bool survives(FaultKind kind) const;
-  // Returns true if the system needs all its nodes to make progress. If false, half of the runs
-  // stop a minority of the nodes during the final test for progress.
+  // At the end of each run, the simulator checks that the system can still serve clients. In about
+  // half of the runs, it does so with only a majority of the nodes running, such as 3 of 5. Return
+  // true here if your system needs all nodes to be running.
   virtual bool needs_all_nodes() const { return false; }
   // Changes the parameters that the simulator has chosen for a run. For example, a system that uses
   // TCP can switch off duplicated messages. Scenarios and `--set` can override these changes.
@@ -187,8 +187,10 @@ void set_system(MakeSystem make);
 // Returns true if the simulator tests your own system (see set_system()), and false if it tests
 // Tally.
 bool has_own_system();
-// Creates the adapter for the system under test: your own if you have called set_system(), and
-// otherwise one for Tally. Returns null for Tally with one Raft group, which needs no adapter.
+// Creates the adapter that connects the system under test to the simulator. The result is:
+// - your own adapter, if you have called set_system();
+// - otherwise Tally's adapter, if the run has several Raft groups;
+// - otherwise null, because Tally with one group needs no adapter.
 std::unique_ptr<System> make_system(const Params& params);
 
 }  // namespace tally::sim

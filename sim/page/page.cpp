@@ -14,9 +14,9 @@ std::string_view page_file(std::string_view name) {
 }
 
 std::string page_head(std::string_view title, std::string_view style, bool is_served) {
-  // The Content-Security-Policy forbids loading anything or opening connections. This limits the
-  // damage if text from the run, such as a counter's name, is ever executed as a script.
-  // Only a served page may connect, and only to its own server.
+  // The Content-Security-Policy blocks all network access, with one exception: if `is_served` is
+  // true, the page may connect to its own server. This limits the damage if text from the run, such
+  // as a counter's name, is ever executed as a script.
   return fmt::format(
       R"(<!doctype html>
 <html lang="en"><head><meta charset="utf-8">

@@ -54,15 +54,15 @@ struct FaultTraits {
   bool certain = false;
   // True if the fault stops its target nodes, and they stay down until the fault ends.
   bool takes_down = false;
-  // True if the fault damages stored data. To protect committed entries, the simulator skips such a
-  // fault if it would leave no quorum of undamaged nodes, unless faults.damage_majority is set.
+  // True if the fault damages data on disk. By default, the simulator injects such a fault only if
+  // a quorum of the nodes stays undamaged, so that no committed entry is lost. The parameter
+  // faults.damage_majority turns this protection off.
   bool damages = false;
   // True if the fault does not act when it begins, but waits for a certain disk call or message. If
   // no such call or message comes, the fault has no effect.
   bool waits_for_call = false;
-  // True if the fault is a single, instant action, like a clock jump. Fault::period_ms can make the
-  // action repeat. Only then does the fault have a duration, which says how long the repeating
-  // lasts.
+  // True if the fault is an instant action, such as a clock jump. Its duration is normally ignored.
+  // But if Fault::period_ms is set, the action is repeated until the duration is over.
   bool at_once = false;
 };
 

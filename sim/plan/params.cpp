@@ -105,8 +105,8 @@ void draw_disk(const Swarm& swarm, int64_t election_ms, Params::Disk& disk) {
 }
 
 void draw_clock(const Swarm& swarm, Params::Clock& clock) {
-  // The last choice below makes a clock's time in milliseconds too large for 32 bits. Code that
-  // stores times in 32-bit variables then overflows, so that the simulator can find the bug.
+  // The largest offset, 3000000000000 ms, does not fit into 32 bits. We include it to catch code
+  // that stores times in 32-bit variables.
   clock.set_offset_ms_max(swarm.one_of("clock.offset_ms_max", {0, 1000, 100000000, 3000000000000}));
   clock.set_rate_ppm_max(swarm.one_of("clock.rate_ppm_max", {0, 100, 10000, 200000}));
 }
@@ -131,9 +131,9 @@ void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& wo
                                   swarm.one_of("workload.session_timeout_ms", {3, 20, 1000}));
   workload.set_session_idle_ms(swarm.one_of(
       "workload.session_idle_ms", {workload.session_timeout_ms() / 2, 100'000'000, 100'000'000}));
-  // A client that retries opening a session can leave an unused session behind, which counts
-  // against the session limit until it expires. So allow a limit as low as two per client only if
-  // sessions expire quickly.
+  // Use a tight session limit (two per client) only if sessions expire quickly. When a client
+  // retries opening a session, it can leave an unused session behind, which takes up a slot until
+  // it expires.
   const int64_t few =
       workload.session_timeout_ms() <= 20 * election_ms ? 2 * workload.clients() : 1000;
   workload.set_sessions_max(swarm.one_of("workload.sessions_max", {few, 1000, 1000}));
@@ -171,8 +171,8 @@ int64_t entry_capacity(const Params& params) {
 void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params::Faults& faults) {
   const int64_t length_ms = election_ms * swarm.one_of("faults.length_ms_max", {2, 6, 12});
   faults.set_length_ms_max(length_ms);
-  // Vary the average time between faults relative to their duration, so that faults overlap often
-  // in some runs and rarely in others.
+  // Choose the average time between the starts of two faults. It is short in some runs, so that
+  // faults often overlap, and long in others, so that they rarely do.
   faults.set_interval_ms(
       std::max(3 * election_ms, length_ms / swarm.one_of("faults.interval_ms", {1, 2, 3})));
   // Leave 15 election timeouts without faults at the start of the run, at its end, or both. This
@@ -205,16 +205,17 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
   // Choose the percentage of faults that are triggered by an event in a node, such as its election.
   // The other faults begin at random times. In half of the runs, the percentage is 0.
   faults.set_aimed_percent(swarm.one_of("faults.aimed_percent", {0, 0, 40, 80}));
-  // The loop above may have given the weight 0 to every fault of an enabled category. So make sure
-  // that one simple fault in each enabled category can be chosen.
+  // Make sure that each enabled category, such as network faults, has at least one fault that can
+  // occur. The random weights chosen above could all be 0, and a fault with weight 0 never occurs.
   if (network) faults.set_partition(faults.partition() + 1);
   if (process) faults.set_crash(faults.crash() + 1);
   if (slow) faults.set_slow_disk(faults.slow_disk() + 1);
   if (disk) faults.set_sync_fails(faults.sync_fails() + 1);
 }
 
-// In about one run in five, replaces the random mix of faults with a theme: a few kinds of fault
-// that keep creating one dangerous situation, which a random mix would hardly ever reach.
+// Random faults hardly ever create certain dangerous situations, such as several leaders in a row
+// being cut off right after their election. So in about one run in five, this function replaces the
+// random mix of faults with a "theme": a few kinds of faults that provoke one such situation.
 void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   enum Theme : int64_t { kNoTheme, kLeadersFall, kLateFollowers };
   const int64_t theme =
@@ -235,16 +236,17 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
     faults.set_aimed_percent(100);
     return;
   }
-  // kLateFollowers tests a follower that begins to catch up from a snapshot, but then gets log
-  // entries instead. Crashes make nodes fall behind, and transfers change the leader meanwhile.
+  // The goal here is a follower that starts to receive a snapshot from one leader, but then gets
+  // log entries from the next leader. Crashes make followers fall behind, so that they need a
+  // snapshot. Leadership transfers then change the leader halfway through.
   faults.set_crash(1);
   faults.set_take_snapshot(1);
   faults.set_transfer(1);
   faults.set_aimed_percent(50);
   Params::Raft& raft = *params.mutable_raft();
-  // This test needs one leader that has deleted its old log entries, and a later leader that still
-  // has them. So turn off automatic snapshots, and let TAKE_SNAPSHOT faults compact the logs of
-  // individual nodes.
+  // Turn off automatic snapshots, so that a node compacts its log only when a TAKE_SNAPSHOT fault
+  // hits it. Then one leader may have to send a snapshot, while the next leader still has the old
+  // log entries. That is the case we want to test.
   raft.set_snapshot_bytes(1'000'000'000);
   raft.set_snapshot_interval_ms(100'000 * election_ms);
   raft.set_kept_log_bytes(0);
@@ -337,8 +339,8 @@ Params draw_params(uint64_t seed) {
       entry_capacity(params) / 3, 20, swarm.one_of("workload.think_us_max", {400, 1000, 2500}));
   const int64_t lanes = workload.clients() * workload.pipeline();
   workload.set_think_us_max(2 * params.duration_ms() * 1000 * lanes / operations);
-  // Make the clients wait so long before they repeat a request that repetitions use at most a third
-  // of the cluster's capacity. Otherwise, repeated requests could overload the cluster for ever.
+  // Make the clients' retry timeout long enough that retries use at most a third of the cluster's
+  // capacity. Otherwise, retries could keep the cluster overloaded forever.
   workload.set_attempt_timeout_ms(
       std::max(workload.attempt_timeout_ms(),
                3 * params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
@@ -352,8 +354,9 @@ Params draw_params(uint64_t seed) {
   // - An administrator replaces a node whose data is lost.
   auto& faults = *params.mutable_faults();
   if (params.spares() > 0) {
-    // A change of the members, followed by a damaged disk, can stop a group for good. So let the
-    // clients get some answers before the faults begin.
+    // Delay the first fault, so that the clients get some answers first. A membership change
+    // followed by disk damage can stop the group permanently, and a run without any answers would
+    // test nothing.
     faults.set_calm_start_ms(15 * election_ms);
     faults.set_change_members(swarm.one_of("faults.change_members", {2, 8}));
     if (params.nodes() >= traits_of(NEW_DISK).nodes_min) {
@@ -365,8 +368,8 @@ Params draw_params(uint64_t seed) {
   // node to be crashed is already down.
   const int64_t window_ms = params.duration_ms() - faults.calm_start_ms() - faults.calm_end_ms();
   faults.set_interval_ms(std::min(faults.interval_ms(), window_ms / 4));
-  // Snapshots that are written one byte at a time cause very many events, even in a healthy run.
-  // The seed 110000622 needed slightly more than the usual limit.
+  // Double the number of events after which a run counts as hung. With one-byte snapshot pieces,
+  // even a healthy run can exceed the normal limit (seed 110000622 did).
   if (params.raft().snapshot_piece_bytes() == 1) {
     params.set_event_count_max(2 * params.event_count_max());
   }
@@ -377,8 +380,9 @@ void fit_to_larger_state(Params& params) {
   constexpr int64_t kBytesOfTenEntries = 300;
   Params::Raft& raft = *params.mutable_raft();
   if (raft.snapshot_piece_bytes() > 1) return;
-  // Take snapshots less often, by requiring more applied bytes between them. Sending many snapshots
-  // in tiny pieces takes so many simulator events that a healthy run would be reported as a hang.
+  // The simulator reports a run as hung if it takes too many events. In this run, snapshots are
+  // sent in tiny pieces, so each snapshot costs many events. To stay below the limit, take
+  // snapshots less often.
   raft.set_snapshot_bytes(std::max(raft.snapshot_bytes(), kBytesOfTenEntries));
 }
 

@@ -18,9 +18,9 @@ Params calm_params();
 // mix of faults (swarm testing). At least one group of faults is always enabled.
 Params draw_params(uint64_t seed);
 
-// Makes snapshots less frequent if `params` sends them in tiny pieces, which takes many simulator
-// events. Call this if the state machine has larger snapshots than the counters, as all other state
-// machines do.
+// Sending a large snapshot in tiny pieces takes very many simulator events. So if `params` asks for
+// tiny pieces, this function makes snapshots less frequent. Call it for every state machine except
+// the counters, whose snapshots are small.
 void fit_to_larger_state(Params& params);
 
 // Sets one parameter. `assignment` contains its path and its value, such as

@@ -37,13 +37,14 @@ enum class Aspect : uint64_t {
   kAtWorst,
 };
 
-// draw_healed() decides at random whether to restore all nodes at the end of a run, by hashing the
-// seed with this number. The number is arbitrary, but must differ from 0, 1, 2 and so on, which
-// the function uses for its choices about individual nodes.
+// draw_healed() gets its random numbers by hashing the seed with a key. The keys 0, 1, 2, ... are
+// taken, one for each node. This extra key is for the decision whether to restore all nodes at the
+// end of the run. Any unused number would do.
 constexpr int64_t kAllHealedKey = 1000;
 
-// Makes the random choices for the faults of a run. `entry` is the fault's number, counted from 1.
-// Choices are computed from this number and the seed, so no fault depends on another.
+// Makes the random choices for a run's faults. With an ordinary random generator, one extra choice
+// for fault 1 would change all later faults. This class avoids that by computing each choice from
+// the seed and the fault's number. Its methods take that number as `entry`, counted from 1.
 class Drawer {
  public:
   Drawer(uint64_t seed, const Params& params) : seed_(seed), params_(params) {}
@@ -283,8 +284,8 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   // True if the fault still makes sense when its targets are replaced with any one node.
   const bool any_target = fault.target_size() > 0 && fault.kind() != ISOLATE_LEADER &&
                           fault.kind() != BRIDGE && fault.kind() != CHANGE_MEMBERS && !takes_turns;
-  // The fault begins when some node reports a certain event. In half of the cases, make the fault
-  // hit that same node, for which the role SUBJECT stands.
+  // In half of the cases, aim the fault at the node that triggered it. The target SUBJECT means
+  // "the node that reported the triggering event".
   if (any_target && drawer.between(entry, Aspect::kSubject, 0, 1) == 1) {
     fault.clear_target();
     fault.add_target()->set_role(SUBJECT);
@@ -367,8 +368,9 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   std::vector<std::pair<uint64_t, int64_t>> drawn;
   for (int64_t node = 1; node <= params.nodes(); ++node) drawn.emplace_back(bits(node - 1), node);
   std::sort(drawn.begin(), drawn.end());
-  // Heal all nodes in half of the runs. If spare nodes may join the group, always heal all, because
-  // we cannot know yet which nodes will form a quorum.
+  // In half of the runs, bring back all nodes instead of just a majority. Always bring back all
+  // nodes if new nodes can join during the run, because we cannot know in advance which nodes will
+  // form a majority.
   const bool all = bits(kAllHealedKey) % 2 == 0 || params.spares() > 0;
   const size_t count = all ? drawn.size() : drawn.size() / 2 + 1;
   std::vector<int64_t> healed;
@@ -433,8 +435,8 @@ bool has_end(const Fault& fault) {
   const FaultTraits& traits = traits_of(fault.kind());
   // An action such as a clock jump has no duration, unless it repeats every `period_ms`.
   if ((traits.at_once && !fault.has_period_ms()) ||
-      // A fault that damages a disk is instant, unless `restart` makes it crash the node as well.
-      // The fault's duration then says how long the node stays down.
+      // Damaging a disk takes no time, so such a fault normally has no duration. But if its
+      // `restart` flag is set, the node also crashes, and stays down for the fault's duration.
       (has_field(fault.kind(), "restart") && !fault.restart())) {
     return false;
   }

@@ -18,12 +18,14 @@ namespace tally::sim {
 // be hit.
 inline constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
 
-// Chooses the faults of a run at random, all beginning before Params::duration_ms. Returns them
-// sorted by time, with ids counted from 1. Removing one fault does not change the others.
+// Returns a random list of faults for a run, sorted by time and numbered from 1. All of them begin
+// before Params::duration_ms. The faults are independent, so you can remove one to simplify a
+// failing run without changing the others.
 std::vector<Fault> draw_plan(uint64_t seed, const Params& params);
 
-// Returns true if the fault is sure to have an effect, such as a crash of node n2 at a fixed time.
-// The rest of the plan is not considered, so this crash counts even if n2 is already down.
+// Some faults may do nothing, for example because they wait for an event that never happens.
+// Returns true if `fault` is sure to have an effect, like a crash at a fixed time. The function
+// assumes that no other fault interferes, for example by crashing the same node first.
 bool is_certain(const Fault& fault, const Params& params);
 
 // If no fault in the plan is sure to have an effect (see is_certain()), replaces the last fault

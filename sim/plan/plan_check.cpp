@@ -122,8 +122,9 @@ bool overlap(Role a, Role b) {
   const auto has_leader = [](Role role) {
     return role == LEADER || role == LEADER_MAJORITY || role == LEADER_MINORITY;
   };
-  // Naming a role twice selects the same nodes twice, except that RANDOM_FOLLOWER can pick a
-  // different follower each time. Two different roles overlap if both include the leader.
+  // A role, such as LEADER, selects the nodes that a fault hits. Two roles are sure to select a
+  // common node if they are equal, or if both include the leader. The exception is RANDOM_FOLLOWER,
+  // because two random picks can be different followers.
   return (a == b && a != RANDOM_FOLLOWER) || (has_leader(a) && has_leader(b));
 }
 

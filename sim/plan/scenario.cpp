@@ -259,7 +259,8 @@ std::string first_error(const Items& items, std::string_view prefix, int& culpri
   for (culprit = 0; culprit < items.size(); ++culprit) {
     const std::string error = check(items[culprit]);
     if (error.empty()) continue;
-    // With the prefix "operation", an error in the third item begins with "operation 3".
+    // Tell the user which item of the list is wrong. `prefix` says what the items are called, such
+    // as "operation". An error in the third item then reads "operation 3 <error>".
     return prefix.empty() ? error : fmt::format("{} {} {}", prefix, culprit + 1, error);
   }
   return {};
@@ -369,8 +370,10 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   if (scenario.varied() && !varies_all) {
     return make_varied_spec(scenario, seed, assignments, spec, culprit);
   }
-  // Base the run on a slightly changed file from scenarios/ (see sim/plan/variations.h). This
-  // applies to all seeds with `--scenario like:all`, and to some seeds if no scenario was named.
+  // Some runs are variations: they take a random file from scenarios/ and change it slightly (see
+  // sim/plan/variations.h). A run is a variation in two cases:
+  // - The user asked for variations only, with `--scenario like:all`.
+  // - The user named no scenario. Then one seed in four gives a variation.
   if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
     // Use the randomly changed scenario only if it is compatible with the --set options, and the
@@ -402,7 +405,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   const std::unique_ptr<System> system = make_system(spec.params);
   if (system != nullptr) fit_params(*system, base);
   if (!has_counters(spec.params)) fit_to_larger_state(base);
-  // `base` may have changed. Apply the scenario's values and the --set options on top of it again.
+  // Compute the run's parameters again, because the lines above may have changed the starting
+  // values in `base`.
   combine_params(base, scenario, assignments, spec.params);
   error = params_error(spec.params);
   if (error.empty() && spec.params.groups() > 1 && !has_counters(spec.params)) {
@@ -508,7 +512,9 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
   if (!expected_violation.empty()) {
     const bool fired = result.violation && result.violation->oracle == expected_violation &&
                        (expected_clause.empty() || result.violation->clause == expected_clause);
-    // The expected violation counts as a success. `reason` keeps its description.
+    // Some scenarios break a rule on purpose, and expect the simulator to report this violation. If
+    // the simulator did report it, mark the run as ok, and keep the details of the violation in
+    // `reason`.
     if (fired) {
       result.verdict = RunResult::Verdict::kOk;
       result.reason = fmt::format("violation, as expected: {}: {}. {}", result.violation->oracle,

@@ -45,21 +45,23 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 // string if no position is known.
 std::string place_of(const ScenarioPart& part, const TextPlaces& places);
 
-// Returns the scenario to pass to make_run_spec() if the user names no scenario file. Most seeds
-// then give a fully random run. The others pick a file from scenarios/ and change it slightly (see
-// sim/plan/variations.h).
+// Returns the default scenario for make_run_spec(), which is used if the user names no scenario
+// file. With this scenario, most runs are fully random. The remaining runs are slightly changed
+// copies of the files in scenarios/ (see sim/plan/variations.h).
 Scenario swarm_scenario();
 // Returns the scenario for the option `--scenario like:all`, which means "runs that are like any of
 // the scenario files". Each such run takes a random file from scenarios/, and makes small random
 // changes to its times, parameters and faults.
 Scenario all_variations();
 
-// Adjusts the verdict in `result` to what the scenario expects. An expected violation makes the
-// verdict ok. An unmet expectation fails the run, as a violation of the oracle "expectation".
+// Checks whether the run did what the scenario expects, and updates the verdict in `result`. If an
+// expectation is not met, the run fails, and the failed check is reported as "expectation". If the
+// scenario expects a rule to be broken and this happens, the run passes.
 void apply_expectations(const Scenario& scenario, RunResult& result);
 
-// Returns a scenario that repeats this run. It lists all parameters, faults and healed nodes. Other
-// choices, such as message delays, come from the seed, which it also includes.
+// Returns a scenario that repeats the run described by `spec`. The scenario lists the seed, all
+// parameters, all faults, and the nodes to restart and reconnect at the end. Everything else, such
+// as message delays, is computed from the seed.
 Scenario spelled_out(const RunSpec& spec);
 // Converts the scenario to text that parse_scenario() can read.
 std::string scenario_text(const Scenario& scenario);

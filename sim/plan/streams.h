@@ -8,17 +8,16 @@
 
 namespace tally::sim {
 
-// The number of each stream. draw() in core/draw.h hashes this number with the seed and a few more
-// inputs, such as the id of a node.
-//
+// The simulator has a separate sequence of random numbers, called a stream, for each purpose. This
+// enum gives each stream a number, which draw() in core/draw.h hashes together with the seed.
 // Never change or reuse a number, or old seeds would give different runs. Add new streams at the
 // end.
 enum class Stream : uint64_t {
   // The stream of random numbers for choosing the parameters of a run. A parameter's value is
   // computed from the seed and the parameter's name, such as "raft.heartbeat_ms".
   kParam = 1,
-  // The stream for choosing the faults of a run. Each fault gets a separate random number for each
-  // of its properties, such as its kind and its duration.
+  // Random numbers for choosing the faults of a run. Each property of a fault, such as its kind or
+  // its duration, gets its own random number.
   kPlan = 2,
   // The stream of random numbers for the network. It decides how long each message takes, and
   // whether the message is lost, duplicated or corrupted. NetworkAspect lists these decisions.
@@ -29,20 +28,20 @@ enum class Stream : uint64_t {
   // The stream of random numbers for the clients. It decides, for example, whether a client's next
   // operation is a read or an increment.
   kWorkload = 5,
-  // The stream that makes the clocks inexact. Each node gets two random numbers: one for the offset
-  // of its clock, and one for its speed.
+  // Random numbers that make the nodes' clocks inexact. Each node gets one number for its clock's
+  // offset, and one for its clock's speed.
   kClock = 6,
   // The stream of random numbers for batching. When input arrives, a node waits for a random time,
   // so that it can handle several inputs together.
   kGrouping = 7,
-  // The stream for election timeouts. Each node gets one random number, and uses it as the seed
-  // from which it computes its timeouts.
+  // Random numbers for election timeouts. Each node gets one number, and uses it as the seed for
+  // all its timeouts.
   kElection = 8,
-  // The stream for the random ids of data directories. A node gets a new id whenever it loses its
-  // directory, so that the other nodes can notice the loss.
+  // Random numbers for the ids of the nodes' data directories. A node that loses its directory gets
+  // a new id, so that the other nodes can notice the loss.
   kIdentity = 9,
-  // The stream that gives a node a random number each time it starts. The node builds ids from this
-  // number, for example for forwarded requests, so that it reuses no id from before the restart.
+  // Each time a node starts, it gets a new random number from here. The node uses this number to
+  // build its request ids, so that they differ from the ids that it used before the restart.
   kIncarnation = 10,
   // The stream of random numbers for choosing which nodes the simulator restarts and reconnects at
   // the end of a run (see draw_healed()). Some runs bring back only a quorum, to test that this is
@@ -57,13 +56,14 @@ enum class Stream : uint64_t {
   // The stream of random numbers for the priorities of the nodes, which are chosen again at regular
   // intervals. A leader hands leadership over to a node with a higher priority.
   kPriority = 14,
-  // The stream for choosing a node's limits, such as the maximum number of open sessions. The
-  // limits are chosen again at regular intervals.
+  // An operator can change the limits of a running node, such as the maximum number of open
+  // sessions. The simulator imitates this at regular intervals, and uses these random numbers to
+  // choose the new limits.
   kLimits = 15,
 };
 
-// The random decisions that the network makes about a message. Each decision passes its own
-// enumerator to draw(), so the decisions are independent of each other.
+// The random decisions that the simulated network makes about each message, such as its delay and
+// whether it is lost. Each decision gets its own random number, so the decisions are independent.
 enum class NetworkAspect : uint64_t {
   kLatency = 1,
   kTail,

@@ -20,11 +20,11 @@ enum class UnknownFields : bool { kRefused = false, kAccepted = true };
 // are counted from 1.
 class TextPlaces {
  public:
-  // Returns "file:line:column: " for the field at `path`, such as "fault[2].target[0].node".
-  // Returns an empty string if the field is missing.
-  //
-  // An index in `path` defaults to 0. The last one can also be passed as `index`: of("fault", 2)
-  // means of("fault[2]").
+  // Returns the position of a field in the text as "file:line:column: ", or an empty string if the
+  // field is missing. Examples:
+  // - of("fault[2].target[1].node") finds a nested field.
+  // - of("fault.target") means of("fault[0].target[0]").
+  // - of("fault.target", 2) means of("fault[0].target[2]").
   std::string of(std::string_view path, int index = 0) const;
   // Returns a TextPlaces that finds the fields nested inside `field`. For example,
   // inside("target").of("node") is the same as of("target.node").

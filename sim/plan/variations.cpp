@@ -19,8 +19,9 @@ namespace {
 // run that follows a scenario file with small random changes (see variations.h).
 constexpr uint64_t kSeedsPerVariation = 4;
 
-// The random decisions that are needed to build a variation. Each decision passes its own
-// enumerator to draw(), so the decisions are independent of each other.
+// Says which decision a random number is for, such as which scenario file to run. Each random
+// number is a hash of the seed and one of these values. If two decisions used the same value, they
+// would get the same number, and would not be independent.
 enum class Aspect : uint64_t {
   kIsVariation,
   kWhich,
@@ -92,13 +93,14 @@ void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params
   // the client would then get no answers at all.
 }
 
-// Returns values for the parameters that `scenario` leaves open. They are the defaults, except that
-// some runs take the clients' behaviour or the sizes of messages and writes from the random
-// parameters `drawn`.
+// A scenario file sets only some parameters. This function returns values for the rest, starting
+// from the defaults. Half of the runs get random sizes for messages and disk writes. Some runs also
+// get random client behaviour. The random values are copied from `drawn`.
 Params open_params(const VariationDrawer& drawer, const Params& drawn, const Scenario& scenario) {
   Params params = calm_params();
   const Params::Raft& given = scenario.params().raft();
-  // Unless the scenario lists its operations, the clients get random behaviour in half of the runs.
+  // In half of the runs, use random values for the client settings, such as how often clients end
+  // their sessions. Skip this if the scenario lists exactly what the clients do.
   if (scenario.operation().empty() && drawer.between(Aspect::kClients, 1, 2) == 1) {
     const Params::Raft& raft = given.has_election_timeout_ms() ? given : params.raft();
     copy_client_habits(drawn, raft.election_timeout_ms(), params);
@@ -114,8 +116,9 @@ Params open_params(const VariationDrawer& drawer, const Params& drawn, const Sce
   return params;
 }
 
-// Copies some of the random parameters `drawn`, such as the rate of lost messages, into `params`.
-// Timeouts never change, because the timing of the scenario's faults depends on them.
+// `drawn` holds randomly chosen parameters. This function copies some of them, such as the rate of
+// lost messages, into `params`. It never changes timeouts, because the scenario's faults are timed
+// to fit them.
 void change_params(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   // Replace the scenario's limit on the number of events. That limit is too low once
   // add_random_faults() has added more faults to the run.
@@ -142,9 +145,9 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   const int64_t election_ms = params.raft().election_timeout_ms();
   const int64_t middle_ms = drawer.between(Aspect::kMiddle, 0, params.duration_ms() - 1);
   const int64_t calm_ms = kCalmTimeouts * election_ms;
-  // The cluster needs `calm_ms` without random faults to commit entries. Those faults begin at
-  // `middle_ms`. If that leaves too little time before them, add the fault-free time at the end of
-  // the run.
+  // The cluster needs a quiet period of `calm_ms` to commit entries. Normally, this is the time
+  // before the random faults begin at `middle_ms`. If they begin too early for that, add a quiet
+  // period at the end of the run.
   const int64_t calm_end_ms = middle_ms < calm_ms ? calm_ms : 0;
   const int64_t damage_majority = params.faults().damage_majority();
   Params::Faults& faults = *params.mutable_faults();
@@ -180,8 +183,9 @@ void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   if (trigger.has_when()) {
     const int64_t deadline_ms = trigger.has_deadline_ms() ? trigger.deadline_ms() : calm_from_ms;
     trigger.set_deadline_ms(std::max(trigger.from_ms(), std::min(deadline_ms, calm_from_ms)));
-    // A fault that waits for a condition can begin just before the final part of the run, which
-    // should be free of faults. Limit the fault's duration to half the length of that part.
+    // This fault waits for a condition, so it may begin late and reach into the quiet period at the
+    // end of the run. Limit the fault to half the length of that period, which leaves the cluster
+    // the other half to commit entries.
     length_ms = kCalmTimeouts / 2 * election_ms;
   }
   // Make the fault last at most `length_ms`. This includes a fault with no duration set, because a
@@ -207,8 +211,8 @@ Scenario vary(const Scenario& scenario, uint64_t seed) {
   }
   for (Fault& fault : faults) {
     change_times(drawer, fault);
-    // The random faults will get the ids 1, 2, 3 and so on, which could clash with an id from the
-    // scenario file. So remove this fault's id. complete_plan() later assigns an unused one.
+    // Remove the id that the scenario file gave this fault, because one of the random faults that
+    // are added later could get the same id. complete_plan() will assign an unused id.
     fault.clear_id();
     const int64_t calm_ms = variation.params().faults().calm_end_ms();
     const int64_t end_ms = variation.params().duration_ms() - calm_ms;

@@ -1,9 +1,7 @@
-// Variations are random runs that begin like one of the files in scenarios/.
-//
-// Each scenario file leads the cluster into a state that random faults almost never reach. For
-// example, the leader changes while a follower is receiving a snapshot. To test such states more
-// often, one in four seeds runs a scenario file with small random changes, and adds random faults
-// after some time.
+// Some situations almost never arise from random faults alone, such as a leader change while a
+// follower is receiving a snapshot. The files in scenarios/ create such situations on purpose.
+// To test these situations more often, one in four random runs takes such a file, changes it
+// slightly, and adds random faults partway through. Such a run is called a variation.
 #pragma once
 
 #include <cstdint>
@@ -14,8 +12,9 @@
 
 namespace tally::sim {
 
-// Returns the texts of all files in scenarios/, sorted by file name. CMakeLists.txt generates this
-// function with the texts built in, so that a seed gives the same variation on every computer.
+// Returns the contents of all files in scenarios/, sorted by file name. The contents are compiled
+// into the program (see CMakeLists.txt), so that the same seed picks the same scenario on every
+// computer.
 std::span<const std::string_view> scenario_texts();
 
 // Returns a copy of `scenario` with small random changes and additional random faults, all chosen

@@ -31,9 +31,8 @@ bool parse_marks(std::string_view text, std::vector<uint16_t>& marks) {
   return true;
 }
 
-// Writes `marks` as text into `capsule`, the saved form of a failing run. A mark is a 16-bit hash
-// of the run up to one event. Each mark becomes four hexadecimal digits, and each line holds
-// kMarksPerLine marks.
+// Saves `marks` as text in `capsule`, the record of a failing run. `marks` holds one 16-bit hash
+// per event. Each hash is written as four hexadecimal digits, with kMarksPerLine hashes per line.
 void print_marks(const google::protobuf::RepeatedField<uint32_t>& marks, Capsule& capsule) {
   for (int i = 0; i < marks.size(); ++i) {
     if (i % static_cast<int>(kMarksPerLine) == 0) capsule.add_marks();
@@ -142,8 +141,9 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   if (count == 0) return capsule;
   // A long run has too many checkpoints to save them all, so keep only every `stride`-th one.
   uint64_t stride = 1;
-  // The stride is a power of two, so that runs with different strides can be compared. For example,
-  // every checkpoint that stride 4 keeps is also kept by stride 2.
+  // Checkpoints are hashes for comparing two runs, and we save only every `stride`-th one. Use a
+  // power of two, so that the saved checkpoints of any two runs line up. For example, if one run
+  // saves numbers 2, 4, 6, 8 and the other saves 4, 8, we can compare 4 and 8.
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
   for (uint64_t i = stride; i <= count; i += stride) {
@@ -225,14 +225,14 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Part
   parting = Parting{};
   if (capsule.has_digest()) parting = find_parting(trail_of(capsule), trail_of(result));
   if (fingerprint(capsule) == fingerprint(result)) return ReplayOutcome::kReproduced;
-  // The replay failed in another way, or it tested too little ("vacuous"), or the checker of the
-  // clients' answers gave up ("undecided").
+  // The replay did not repeat the recorded failure, but it did not pass either. It found a
+  // different failure, or it ended without a clear verdict.
   if (result.verdict != RunResult::Verdict::kOk) return ReplayOutcome::kDiverged;
   // The number of the event at which the recorded run's first fault began, or 0 if none began.
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());
-  // If the replay departed from the recorded run by the time of the first fault, the faults hit a
-  // different situation. Passing then does not show that the bug is fixed. If the recorded run had
-  // no faults, any passing replay counts as a fix.
+  // The replay passed. This shows that the bug is fixed only if the replay matched the recorded run
+  // until the first fault. Otherwise, the replay may simply have missed the bug. If the recorded
+  // run had no faults, `first_fault` is 0, so any passing replay counts as a fix.
   const bool another_run = !parting.same && parting.first <= first_fault;
   return another_run ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
 }

@@ -18,8 +18,8 @@ namespace tally::sim {
 // and all older ones.
 inline constexpr int64_t kCapsuleVersion = 2;
 
-// Returns true for a capsule, and false for a scenario file. Only the name of the first field is
-// examined, so the text may still contain errors.
+// Returns true if `text` looks like a saved failing run (a capsule), and false if it looks like a
+// scenario file. Only the name of the first field is checked, so the text may still fail to parse.
 bool looks_like_capsule(std::string_view text);
 
 // Parses `text` into `capsule`, ignoring unknown fields. Returns an empty string on success, or the
@@ -82,8 +82,10 @@ DigestTrail trail_of(const RunResult& result);
 enum class ReplayOutcome : uint8_t {
   kReproduced,  // the run fails with the same fingerprint, even if its digest differs
   kGone,        // the run is ok, and was identical to the recorded run until the first fault
-  // The replay does not show whether the failure is fixed. It failed in another way, gave no clear
-  // verdict, or passed but already differed from the recorded run before the first fault.
+  // We cannot tell whether the bug is fixed, for one of these reasons:
+  // - The replay failed, but with a different failure.
+  // - The replay ended without a clear verdict.
+  // - The replay passed, but it stopped matching the recorded run even before the first fault.
   kDiverged,
 };
 // Compares `result`, which comes from repeating a failed run, with `capsule`, the saved record of

@@ -67,8 +67,9 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
   std::vector<InvolvedRequest> involved = violation.requests;
   for (const size_t index : violation.operations) {
     const Operation& operation = result.history[index];
-    // The check named "exactly-once" fails if a counter has a wrong value. Any increment of the
-    // counter could be the cause, so build a search text that finds them all in the trace.
+    // We later find each request in the trace by searching for a text such as "increment c0 by 5".
+    // If the check "exactly-once" failed, a counter has a wrong total, and any increment could be
+    // the cause. In that case, leave out the amount, so that the search finds them all.
     involved.push_back({client_of_lane(operation.client), operation.invoke_ns, operation.return_ns,
                         request_words(operation, violation.oracle == "exactly-once")});
   }
@@ -80,8 +81,9 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
   const LogIndex entry = result.violation->entry;
   const std::string& oracle = result.violation->oracle;
-  // Return null unless the violation names a log entry and is about a wrong answer to a client,
-  // such as a read that missed this entry. The checks "witness" and "reads" report such answers.
+  // If a client got a wrong answer, such as a read that missed a log entry, it helps to show when
+  // that entry was committed. So continue only if the violation names an entry, and comes from one
+  // of the two checks of such answers, "witness" and "reads".
   if (entry == LogIndex(0) || (oracle != "witness" && oracle != "reads")) return nullptr;
   const std::vector<Story::NodeState>& states = story.node_states();
   const auto commit =
@@ -128,9 +130,8 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
   return events;
 }
 
-// A client request that is involved in the failure being explained. `words` is the text that
-// identifies the request in the trace. The client was waiting for the answer from `from_ns` to
-// `to_ns`.
+// A client request that played a part in the failure. `words` is the text that identifies the
+// request in the trace. The client waited for the answer from `from_ns` to `to_ns`.
 struct Named {
   std::string words;
   int64_t from_ns;
@@ -149,8 +150,9 @@ std::vector<Named> named_requests(const RunResult& result, const std::vector<Sto
     Named one{request.words, request.invoke_ns, INT64_MAX};
     if (result.violation->oracle != "exactly-once") {
       one.to_ns = request.return_ns.value_or(INT64_MAX);
-      // A search text such as "get c0" may match several requests. Make it unique by adding the
-      // session and sequence number from the line in which the client first sends this request.
+      // We find this request in the trace by searching for a text such as "get c0", but other
+      // requests may match too. So find the line where the client first sends the request, and add
+      // that line's session and sequence number to the text.
       const std::string client = fmt::format("client {}", request.client);
       for (const Story::Line& line : past) {
         const size_t at = line.text.find(one.words);
@@ -234,8 +236,9 @@ using Deeds = std::map<std::pair<std::string, std::string>, int>;
 // If a node does the same thing again and again, `explain` prints only this many lines about it.
 constexpr int kTold = 2;
 
-// Returns true if a trace line only repeats actions, such as voting, that the same node or client
-// has already done at least kTold times. Adds the line's actions to the counts in `deeds`.
+// Returns true if a trace line says nothing new: its node or client has already done each action in
+// the line, such as voting, at least kTold times. `deeds` counts the actions seen so far, and this
+// function updates it.
 bool is_repeat(const Story::Line& line, Deeds& deeds) {
   // A trace line has the form "cause -> action; action".
   constexpr std::string_view kArrow = " -> ";
@@ -256,8 +259,9 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
 // starts again after each fault or change of leadership.
 bool is_exact_repeat(const std::vector<Named>& named, const Story::Line& line, Deeds& deeds) {
   if (is_landmark({}, line)) deeds.clear();
-  // Lines about a request involved in the violation get their own count. Otherwise they could be
-  // hidden as repeats of harmless lines with the same text.
+  // Count how often this line has appeared. Lines about a request that played a part in the failure
+  // are counted separately. Otherwise, earlier harmless lines with the same text could cause them
+  // to be hidden.
   return ++deeds[{is_named(named, line) ? "involved " + line.who : line.who, line.text}] > kTold;
 }
 
@@ -304,8 +308,10 @@ std::vector<bool> told_landmarks(const std::vector<Named>& named,
   return told;
 }
 
-// Shortens `lines` to the last `line_count_max` lines and the important earlier ones. A placeholder
-// between these two parts says how many lines were left out.
+// Shortens a long trace. The result has three parts:
+// 1. Older lines about faults, leader changes and the requests behind the failure.
+// 2. A placeholder such as "... 12 lines in between", if any lines were left out.
+// 3. The last `line_count_max` lines.
 // REQUIRES: there are more than `line_count_max` lines.
 std::vector<Story::Line> last_lines(const std::vector<Named>& named,
                                     const std::vector<Story::Line>& lines, size_t line_count_max) {
@@ -373,16 +379,17 @@ std::string in_words(std::string reason, const History& history,
 }
 
 int64_t violation_ns(const RunResult& result, const Story& story) {
-  // The check named "witness" replays the log only after the run has ended. If it blames a log
-  // entry, such as a command that no client has sent, return the time when that entry was
-  // committed.
+  // The "witness" check finds bad log entries only after the run has ended. The violation really
+  // happened earlier, when the bad entry was committed, so return that time.
   const Story::NodeState* commit = commit_of_entry(result, story);
   if (commit != nullptr && result.violation->oracle == "witness") {
     return commit->at.time_since_epoch().count();
   }
-  // If clients got wrong answers, return the time at which the last involved request ended.
+  // Some violations are wrong answers to clients, such as a stale read. Get the requests that show
+  // the error. The time at which the last of them ended counts as the time of the violation.
   const std::vector<InvolvedRequest> involved = involved_requests(result);
-  // A run stops at its first violation. So if no request is involved, return the end of the run.
+  // If the violation does not concern any client request, use the time at which the run ended,
+  // because a run stops at its first violation.
   int64_t at_ns = involved.empty() ? result.sim_time.count() : 0;
   for (const InvolvedRequest& request : involved) {
     at_ns = std::max(at_ns, request.return_ns.value_or(request.invoke_ns));

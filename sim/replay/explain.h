@@ -32,8 +32,8 @@ struct Outline {
   // The total number of trace lines about the events that led to the violation, including those
   // that were left out of `lines`. 0 if there was no violation.
   size_t past_count = 0;
-  // How many of the `past_count` lines remain once the unimportant lines before the first fault are
-  // dropped (see from_first_fault() in explain.cpp). 0 if there was no violation.
+  // The number of trace lines that led to the violation, not counting the routine lines before the
+  // first fault (see from_first_fault() in explain.cpp). 0 if there was no violation.
   size_t relevant_count = 0;
 };
 
@@ -54,9 +54,9 @@ Outline outline_of(const RunResult& result, const Story& story, size_t line_coun
 std::string explain_text(const RunSpec& spec, const RunResult& result, const Story& story,
                          size_t line_count_max);
 
-// Returns `reason`, an error message of the linearizability checker, with its operations rewritten
-// in the more readable style of the trace. `culprits` lists these operations, as positions in
-// `history`.
+// Makes `reason`, an error message from the linearizability checker, easier to read. The message
+// mentions client operations in a terse notation, and this function spells them out in words.
+// `culprits` holds the indexes of these operations in `history`.
 std::string in_words(std::string reason, const History& history,
                      const std::vector<size_t>& culprits);
 

@@ -60,7 +60,8 @@ VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
 std::vector<std::string> processes_of(const Story::Line& line, const Story& story) {
   if (is_endpoint(line.who)) return {one_word(line.who)};
   std::vector<std::string> processes;
-  // A line that reports the start of a fault is about all nodes on which the fault acts.
+  // If this trace line announces the start of a fault, return the names of the nodes that the fault
+  // affects.
   for (const Story::FaultSpan& fault : story.faults()) {
     if (fault.begin != line.at || fault.text != line.text) continue;
     for (const uint32_t host : fault.targets) processes.push_back(fmt::format("n{}", host + 1));
@@ -123,8 +124,8 @@ void shorten(std::vector<Story::Line>& lines) {
   lines.insert(lines.erase(begin, end), left_out);
 }
 
-// `effects` is the part of a trace line that says what an event has caused. Returns this text
-// without its reports of lost messages, because the diagram already shows these messages as arrows.
+// Removes the "lost on the way" items from `effects`, a list of the form "a; b; c". The diagram
+// already draws an arrow for each lost message, so the text need not mention it again.
 std::string without_losses(std::string_view effects) {
   std::string kept;
   while (!effects.empty()) {
@@ -226,11 +227,12 @@ class SequenceDiagram {
 
   const int64_t node_count_;
   const std::vector<Story::Message>& messages_;
-  // The messages to draw, as positions in messages_. The key is the number of the simulator event
-  // at which a message arrived or was lost.
+  // The messages to draw, grouped by the simulator event in which they arrived or were lost. For
+  // example, {7: [2, 3]} means that messages_[2] and messages_[3] arrived or were lost in event 7.
   std::map<uint64_t, std::vector<size_t>> messages_of_;
-  // The sender and the send time of each message in the diagram. add_line() uses this set to skip a
-  // client's trace line about sending a message, because the message's arrow already shows that.
+  // The (sender, send time) of every message that is drawn as an arrow. Before we add a note such
+  // as "client 1 sends a request", we check this set, so that the diagram does not show the same
+  // message twice.
   std::set<std::pair<std::string, VirtualTime>> sendings_;
   // The messages that already have an arrow, as positions in messages_. This keeps a message from
   // being drawn twice.

@@ -49,8 +49,8 @@ std::string_view name_of(MessageFate fate) {
 
 // Returns the type of a message in words, such as "vote request".
 std::string name_of(MessageType type) {
-  // FORWARDED_REQUEST and FORWARDED_ANSWER also travel directly between a client and a node,
-  // without being forwarded. So leave the word "forwarded" out of their names.
+  // Despite their names, these two types are used for all client requests and answers, whether or
+  // not a follower forwards them. So display them simply as "request" and "answer".
   if (type == FORWARDED_REQUEST) return "request";
   if (type == FORWARDED_ANSWER) return "answer";
   std::string name = MessageType_Name(type);
@@ -114,7 +114,8 @@ class ChromeTrace {
   // kWholeRun.
   static constexpr uint32_t kWholeRun = 99;
   static constexpr uint32_t kFirstClientProcess = 100;
-  // The rows that Perfetto can show for a process. Each row is written as a thread.
+  // The trace viewer Perfetto draws one row per thread. So to give a node or client several rows,
+  // we pretend that each of these rows is a thread.
   enum Row : uint32_t { kRole = 1, kEvents = 2, kLocalReads = 3, kFirstLane = 10 };
 
   // Formats nanoseconds as microseconds, the unit of Chrome's Trace Event Format. For example, 1500

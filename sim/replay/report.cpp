@@ -283,9 +283,8 @@ class Report {
                                : endpoint.value() - 1;
   }
 
-  // Returns the role of the node as a number for the page: 0 to 3 are the values of
-  // Raft::Role, 4 is a learner, 5 a node that repairs its damaged log, and 6 a node that is not a
-  // member.
+  // Encodes a node's role as a number for the HTML report. 0 to 3 are the values of Raft::Role, 4
+  // means learner, 5 means repairing a damaged log, and 6 means not a member.
   static int role_of(const Story::NodeState& state) {
     if (state.is_repairing) return 5;
     if (state.votes || state.role != Raft::Role::kFollower) return static_cast<int>(state.role);
@@ -323,8 +322,8 @@ class Report {
     });
   }
 
-  // Adds the clients' operations to the page, for runs whose state machine is not the counter
-  // service. For the counter service, append_operations() does this.
+  // Adds the clients' requests to the HTML report. Runs that test the counter service use
+  // append_operations() instead.
   void append_requests() {
     append_rows("operations", story_.requests(), [&](const Story::Request& request) {
       append("{},{},{},{},", request.lane, request.begin_ns / 1000,
@@ -353,8 +352,8 @@ class Report {
     });
   }
 
-  // Returns who sent an operation, as the start of a label such as "client 2's query". `lane` is
-  // the sender's number in the recorded history.
+  // Returns the sender of an operation as a possessive, such as "client 2's". The caller appends a
+  // noun, such as "query". `lane` is the number that identifies the sender.
   std::string owner_of(uint64_t lane) const {
     const std::optional<NodeId> node = node_of_local_lane(lane, spec_.params);
     // A local client runs inside the process of a node.
@@ -369,8 +368,9 @@ class Report {
   // The page contains the events from first_event_ to last_event_.
   uint64_t first_event_ = 1;
   uint64_t last_event_ = 0;
-  // The report's data is a set of tables, in which each row stores its event number and time as
-  // differences from the previous row. These two fields hold the previous row's values.
+  // To keep the HTML report small, event numbers and times are written as differences: 100, 103,
+  // 104 is written as 100, 3, 1. These fields hold the previous event number and time, from which
+  // the next differences are computed.
   int64_t previous_event_ = 0;
   int64_t previous_us_ = 0;
   Texts texts_;

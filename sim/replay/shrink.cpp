@@ -28,51 +28,57 @@ using ProtoMessage = google::protobuf::Message;
 // more, it is stopped and discarded.
 constexpr int64_t kEventFactorMax = 4;
 constexpr int64_t kEventSlack = 20'000;
-// How many other seeds to try when a change makes the failure disappear. Some changes alter all
-// later random choices, so the failure may have disappeared merely by chance.
+// If a failing run stops failing after we simplify it, retry it with this many other seeds. The
+// simplification may have changed the random timing, so that the run missed the bug only by chance.
 constexpr uint64_t kOtherSeeds = 24;
-// How many other seeds to try after removing nodes from a run that is already small. Such runs are
-// quick, so this is higher than kOtherSeeds.
+// Removing nodes from a failing run can hide the bug by chance, so we retry with other seeds. A run
+// that is already small is quick to simulate, so it gets this many retries, which is more than
+// usual.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
-// Short runs are cheap, so they can be retried with more seeds. seeds_worth_trying() allows about
-// this many events for all retries together, but never fewer than kOtherSeeds retries.
+// A simplified run may miss the bug by chance, so we retry it with other seeds. This is the budget
+// for the retries, in simulated events. For example, a run of 5,000 events gets 40 retries. Runs
+// that are too long for the budget still get kOtherSeeds retries.
 constexpr int64_t kEventsForSeeds = 200'000;
-// When a change makes the failure disappear, the run is retried with other seeds. Short runs are
-// cheap and get more seeds, but seeds_worth_trying() never allows more than this.
+// If a failing run stops failing after we simplify it, we retry it with other seeds. Shorter runs
+// get more retries, but never more than this.
 constexpr uint64_t kOtherSeedsMax = 80;
 // How many other seeds to try after removing clients. The removal changes all random choices, so
 // the run may miss the bug merely by chance.
 constexpr uint64_t kSeedsForClients = 4;
-// Shrinking first looks for a shorter random run that fails in the same way. These are the run
-// lengths that it tries, in election timeouts.
+// To simplify a long failing run, we first try to hit the same bug in a short random run. These are
+// the durations that we try, measured in election timeouts.
 constexpr int64_t kSmallerRunTimeouts[] = {15, 30, 60};
-// The search gives up on a run length after this many seeds, or this many events in total.
+// When we search for a short run with the same failure, we try several run durations. For each
+// duration, we stop after this many seeds or this many simulated events, whichever comes first.
 constexpr uint64_t kSmallerRunSeedsMax = 1000;
 constexpr int64_t kEventsForSmallerRun = 800'000;
-// Shrinking first looks for a short random run with the same failure. Each run that it tries has
-// about this many client operations and faults.
+// A bug that showed up in a long run can often be reproduced in a tiny one, if we try enough seeds.
+// These constants set the size of the tiny runs: roughly how many client operations and faults each
+// one gets.
 constexpr int64_t kSmallerRunOperations = 20;
 constexpr int64_t kSmallerRunFaults = 4;
 // If a run has at least this many operations, shrinking tries to remove most of them at once.
 constexpr size_t kManyOperations = 8;
-// lower_indexes() is skipped if the run has more operations than this. That step is slow, because
-// it repeats the run for each number that might be a log index.
+// Skip lower_indexes() if the run has more operations than this. That function is slow, because it
+// runs one whole simulation for every number that appears in a client request.
 constexpr size_t kOperationsForIndexesMax = 64;
-// Shrinking can make each network link keep its random delay for this long. Keep it far below every
-// timeout, or a slow message and its retry could get the same delay and both time out.
+// To make a failing run easier to simplify, all messages sent on a link within an interval of this
+// length get the same random delay. The interval must be much shorter than any timeout, so that the
+// retry of a slow message gets a new delay and does not time out too.
 constexpr int64_t kSteadyMs = 1;
 constexpr int kSteadyTriesMax = 3;
-// The slowest shrinking steps are skipped if the run's schedule of faults and operations contains
-// more than this many distinct points in time.
+// A run has a schedule of times, such as "crash at 100 ms, restart at 300 ms". Tidying up this
+// schedule is slow, because every small change needs a new simulation. So we do it only if the
+// schedule has at most this many different times.
 constexpr size_t kTimesMax = 40;
-// While a hanging run is being shrunk, a trial run counts as hanging after this many events. A
-// normal run has only about a tenth as many.
+// When we simplify a run that hangs, we test many variants of it. To save time, we assume that a
+// variant hangs once it reaches this many events. A normal run has about a tenth as many.
 constexpr int64_t kHangEvents = 200'000;
 // A run counts as short if it has at most this many operations and faults.
 constexpr size_t kShortOperationsMax = 20;
 constexpr size_t kShortFaultsMax = 10;
-// If a failing run is still long after everything possible was removed, shrinking searches for a
-// different, short run with the same failure. One search may simulate this many events.
+// If we cannot make a failing run short by removing parts of it, we search for a new, short run
+// with the same failure. Each search gives up after this many simulated events.
 constexpr int64_t kEventsForRestaging = 5'000'000;
 // The search for a short failing run has a budget, measured in simulated events. Each trial run is
 // charged this many extra events, to account for the time that it takes to start.
@@ -154,16 +160,16 @@ class Shrinker {
 
   std::string best_text() const { return scenario_text(spelled_out(best_)); }
 
-  // Runs `candidate`, a smaller variant of the failing run, and returns its report. Returns null if
-  // the candidate is invalid, or if the time for shrinking is up.
-  // `completed` receives the candidate with its unset fields, such as fault ids, filled in.
+  // Simulates `candidate`, a smaller variant of the failing run, and returns the result. Returns
+  // null if `candidate` is invalid or we are out of time. Also copies `candidate` to `completed`,
+  // and fills in missing fields there, such as fault ids.
   const SeedReport* outcome(const RunSpec& candidate, RunSpec& completed) {
     const Scenario scenario = spelled_out(candidate);
     if (!make_run_spec(scenario, candidate.seed, {}, completed).empty()) return nullptr;
     const std::string bytes = scenario.SerializeAsString();
     const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
     const std::pair<uint64_t, uint64_t> key(hash.high64, hash.low64);
-    // Reports are cached, so that no candidate is run twice.
+    // If we have already simulated exactly this run, return the cached result.
     const auto known = tried_.find(key);
     if (known != tried_.end()) return &known->second;
     if (hooks_.out_of_time()) {
@@ -179,8 +185,8 @@ class Shrinker {
     hooks_.progress(step_, best_, run_count_);
     SeedReport report = hooks_.run(limited);
     event_count_ += report.events();
-    // Drop the report's large, unneeded fields before caching it. A large cache would slow down
-    // fork(), and each failing run needs a new child process.
+    // Clear the large fields that we do not need, to keep the cache of reports small. We fork()
+    // often (after every failing run), and fork() gets slower the more memory we use.
     report.clear_record();
     report.clear_notes();
     report.clear_checkpoint();
@@ -244,9 +250,9 @@ class Shrinker {
   bool find_smaller_run() {
     step_ = "smaller run";
     if (!is_random()) return false;
-    // Try many short random runs: a few hundred are usually enough to hit the bug that the long run
-    // found. Removing the long run's operations one by one would be much slower, because each
-    // removal can change everything that follows.
+    // Look for the same bug in many short random runs. A few hundred are usually enough. We could
+    // instead trim the original failing run one operation at a time, but that is much slower: each
+    // removal can change the rest of the run and hide the bug.
     for (const int64_t timeouts : kSmallerRunTimeouts) {
       RunSpec smaller = best_;
       Params& params = smaller.params;
@@ -278,9 +284,9 @@ class Shrinker {
 
   // ---- Turning a random run into a fixed script of what happened in it
 
-  // Tries to replace the run's random choices with fixed data from `record`: a start time for each
-  // fault, and a list of client operations. Keeps each replacement only if the run still fails in
-  // the same way.
+  // Tries to turn a random run into a fixed script. `record` says when each fault began and which
+  // operations the clients sent, and we write these into the run's description. Each change is kept
+  // only if the run still fails in the same way.
   void make_data(const RunRecord& record) {
     step_ = "data";
     const auto begun_count = static_cast<size_t>(record.begun_ns_size());
@@ -327,23 +333,24 @@ class Shrinker {
     });
   }
 
-  // Tries to keep each network link's delay constant for kSteadyMs at a time. Otherwise, removing
-  // even an irrelevant operation changes the delays of all later messages, which can hide the
-  // failure.
+  // Normally, the Nth message on a link gets the Nth random delay. Removing one message therefore
+  // changes all later delays, which can hide the bug. This function tries to avoid that by giving
+  // each link one random delay per kSteadyMs interval instead.
   void steady_delays() {
     step_ = "steady delays";
     if (best_.params.steady_ms() > 0 || steady_tries_ == kSteadyTriesMax) return;
     ++steady_tries_;
     RunSpec steady = best_;
     steady.params.set_steady_ms(kSteadyMs);
-    // The switch to constant delays may itself hide the failure, so try other seeds, too.
+    // We have just changed how the random network delays are chosen. The timing is now different,
+    // so the old seed may no longer trigger the bug. Accept any seed that does.
     accept_with_any_seed(steady, seeds_worth_trying());
   }
 
   // Cuts as much as possible off both ends of the run, while keeping the failure.
   void cut_ends() {
     step_ = "cut";
-    // Binary search for the earliest time at which the run can end.
+    // Use binary search to find how early we can stop the run and still get the same failure.
     int64_t too_early_ms = 0;
     while (best_.params.duration_ms() - too_early_ms > best_.params.raft().election_timeout_ms()) {
       const int64_t end_ms = (best_.params.duration_ms() + too_early_ms) / 2;
@@ -353,8 +360,9 @@ class Shrinker {
       });
       if (!cut) too_early_ms = end_ms;
     }
-    // Remove the faults and operations at the beginning of the run. Use binary search to find how
-    // many milliseconds can be emptied in this way while the run still fails.
+    // The failure may not need the faults and operations at the start of the run. So try to drop
+    // all those before a cutoff time. Use binary search to find the latest cutoff with which the
+    // run still fails.
     int64_t begin_ms = 0;
     int64_t too_late_ms = best_.params.duration_ms();
     while (too_late_ms - begin_ms > best_.params.raft().election_timeout_ms()) {
@@ -379,8 +387,8 @@ class Shrinker {
     for (const ClientOperation& operation : spec.operations) {
       if (!outside(operation.at_us() / 1000)) operations.push_back(operation);
     }
-    // If no operation begins between begin_ms and end_ms, keep all operations instead of none. An
-    // empty list would make the clients choose their operations at random.
+    // Never store an empty list, because that tells the clients to choose random operations. If no
+    // operation is left, keep the old list.
     if (!operations.empty()) spec.operations = std::move(operations);
     std::erase_if(spec.noise, [&](const NoiseEvent& noise) {
       return noise.at_us() > 0 && outside(noise.at_us() / 1000);
@@ -465,7 +473,8 @@ class Shrinker {
     for (int64_t node = 1; node <= best_.params.nodes(); ++node) {
       order.emplace_back(-named[node], node);
     }
-    // Among nodes that were hit equally often, smaller node numbers come first.
+    // Sort the nodes so that those targeted by the most faults come first. Ties go to the lower
+    // node number.
     std::sort(order.begin(), order.end());
     std::vector<int64_t> kept;
     for (size_t i = 0; i < count; ++i) kept.push_back(order[i].second);
@@ -545,8 +554,9 @@ class Shrinker {
     accept_with_any_seed(small, kOtherSeeds);
   }
 
-  // Tries to allow only one log entry per message, and only one stored idempotency key. Some bugs
-  // appear only when such a limit is reached, and a low limit is reached with fewer operations.
+  // Some bugs appear only when a limit is reached, and reaching a high limit takes many operations.
+  // To allow a shorter failing run, this function tries to lower two limits to 1: the log entries
+  // per message, and the number of stored idempotency keys.
   void low_limits() {
     if (best_.operations.size() < kManyOperations) return;
     step_ = "low limits";
@@ -579,8 +589,8 @@ class Shrinker {
       std::vector<ClientOperation> operations = best_.operations;
       const int64_t commands = count_commands(operations);
       reduce_list(operations, [&](const std::vector<ClientOperation>& fewer) {
-        // If the fault waits for entry 60 and ten commands are removed, the log may never reach
-        // that entry. So make the fault wait for entry 50.
+        // Each command that we remove makes the log one entry shorter. Lower the log index that
+        // triggers the fault by the same amount, or the log might never reach it.
         const int64_t lowered = index - (commands - count_commands(fewer));
         return lowered > 0 && !fewer.empty() && accept_change([&](RunSpec& spec) {
                  spec.operations = fewer;
@@ -616,8 +626,9 @@ class Shrinker {
   }
 
   // Removes operations before `position` as long as the run still fails, and returns true if it
-  // removed any. The operation at `position` refers to a log entry by the number `index`, which is
-  // lowered to match the shorter log.
+  // removed any. `index` is a log index in the request at `position`, and is adjusted to match. For
+  // example, if we remove three earlier commands, entry 10 becomes entry 7, so the request must now
+  // say 7.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -758,8 +769,9 @@ class Shrinker {
     one.params.mutable_workload()->set_clients(1);
     one.params.mutable_workload()->set_pipeline(1);
     if (accept(one)) return;
-    // The run no longer fails when one client executes all operations. So leave each operation with
-    // its own client, and remove only the clients that have no operations.
+    // The attempt above, with just one client, did not reproduce the failure. Next, try to drop
+    // only the idle clients. For example, if only clients 0 and 3 have operations, keep those two
+    // and renumber them 0 and 1.
     RunSpec fewer = best_;
     for (ClientOperation& operation : fewer.operations) {
       operation.set_client(std::distance(used.begin(), used.find(operation.client())));
@@ -791,15 +803,17 @@ class Shrinker {
     // already distributed according to these numbers.
     calm.mutable_workload()->set_clients(workload.clients());
     calm.mutable_workload()->set_pipeline(workload.pipeline());
-    // Keep the state machine for which the operations were written.
+    // These two flags select the state machine. Do not reset them to their defaults, because the
+    // run's operations only work on the state machine that they were written for.
     calm.mutable_workload()->set_map(workload.map());
     calm.mutable_workload()->set_records(workload.records());
     // First, try to reset almost all parameters to their defaults in one step.
     RunSpec candidate = best_;
     const int64_t from = best_.params.raft().election_timeout_ms();
     const int64_t to = calm.raft().election_timeout_ms();
-    // The default election timeout (`to`) may differ from the run's own (`from`), so scale all
-    // times in the run to match. If the timeout doubles, each fault must last twice as long.
+    // We are about to change the run's election timeout from `from` to the default, `to`. Scale all
+    // times in the run by the same factor, so that each fault still lasts the same number of
+    // election timeouts.
     scale_times(candidate, to, from);
     const int64_t duration_ms = candidate.params.duration_ms();
     candidate.params = calm;
@@ -825,8 +839,8 @@ class Shrinker {
     }
   }
 
-  // Tries to reset one group of parameters, such as those of the network, to the defaults in
-  // `calm`.
+  // Tries to reset one group of parameters, such as the network parameters, to their default
+  // values. `calm` holds the default values.
   void calm_group(const Params& calm, const FieldDescriptor& group) {
     const auto& reflection = *calm.GetReflection();
     const ProtoMessage& values = reflection.GetMessage(calm, &group);
@@ -893,11 +907,14 @@ class Shrinker {
   void simpler_faults() {
     step_ = "targets";
     for (size_t position = 0; position < best_.plan.size(); ++position) {
-      // Try to let a partition cut off only nodes, and not the clients as well.
+      // If this partition also cuts off the clients, check whether the run still fails when the
+      // clients stay connected.
       if (best_.plan[position].clients()) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_clients(); });
       }
-      // Leave a MESSAGES fault alone: without its list of peers, it would disturb more messages.
+      // Try to simplify the fault by clearing its list of peers. Skip MESSAGES faults, which
+      // disturb the messages sent to those peers: an empty list would make them disturb messages to
+      // all nodes.
       if (best_.plan[position].kind() != MESSAGES) {
         // Try to turn "cut n1 off from n2 and n3" into the simpler "cut n1 off from everyone".
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_peer(); });
@@ -952,13 +969,14 @@ class Shrinker {
     return !gave_up_;
   }
 
-  // Checks that the smallest failing run really hangs. Returns an empty string if it does, and a
-  // warning if it does not or if the time for shrinking is up.
+  // While simplifying a run that hangs, we use a lower event limit to save time. This function
+  // checks that the final run still hangs with the original limit, `budget`. Returns "" if so.
+  // Returns a warning if the hang is gone or we ran out of time.
   std::string confirm_hang(int64_t budget) {
     step_ = "budget";
-    // To save time, shrinking used a lowered limit on events to detect a hang, so a run that is
-    // merely long may have passed for a hang. Repeat the run with the original limit, `budget`, to
-    // be sure.
+    // A run counts as hanging when it reaches event_count_max. We lowered this limit earlier to
+    // save time, so the run may just be long. Check that it still hangs with the original limit,
+    // `budget`.
     if (accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(budget); })) return {};
     return fmt::format(
         "This run needs more than {} events, but it may not really hang. To find out, run it with "

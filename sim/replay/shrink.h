@@ -46,8 +46,9 @@ struct ShrinkHooks {
       [](std::string_view, const RunSpec&, uint64_t) {};
 };
 
-// The result of repeating a failing run with one fault or network error left out. These results
-// show the user why the remaining faults and errors are needed for the failure.
+// After simplifying a failing run, we repeat it several times, each time leaving out one fault or
+// network error. This struct holds the result of one such experiment, such as "without the crash of
+// n1, the run passes". That tells the user that the crash matters.
 struct Without {
   std::string what;     // what is removed, such as "fault 2: crash n1 for 300 ms"
   std::string outcome;  // "passes", "not tried", or how the run fails instead
@@ -75,8 +76,9 @@ struct ShrinkResult {
 // returns an error. An empty `expected` accepts any failure.
 ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const ShrinkHooks& hooks);
 
-// Returns the shrunken run as the text of a scenario file that expects the run's violation.
-// `origin` says where the failure was found, such as "seed 9 at commit 1a2b3c".
+// Returns the text of a scenario file that reproduces the simplified failing run. The file lists
+// the failure as its expected result. `origin` says where the failure was found, such as "seed 9 at
+// commit 1a2b3c".
 std::string shrunken_scenario_text(const ShrinkResult& result, const std::string& name,
                                    const std::string& origin);
 

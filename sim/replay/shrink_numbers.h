@@ -1,5 +1,6 @@
-// Finds and changes the numbers in a client's request. Such a number may be a log index, which must
-// be adjusted when shrinking removes an earlier command from the log.
+// Finds and changes the numbers in a client's request. For example, a request may say "update this
+// record if its version is 10", where the version is a log index. If we remove an earlier command
+// to simplify a failing run, the 10 must become 9.
 #pragma once
 
 #include <cctype>

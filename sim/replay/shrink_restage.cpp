@@ -50,8 +50,9 @@ std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice
   for (Fault fault : spec.plan) {
     Trigger& trigger = *fault.mutable_trigger();
     if (trigger.has_at_ms() && trigger.at_ms() < begin_ms) {
-      // This fault lies in the skipped part of the run, but the bug may depend on it. For example,
-      // it may have changed the members. So occasionally keep it, at a random early time.
+      // The new run leaves out everything before `begin_ms`, including this fault. However, an
+      // early fault can still matter for the bug, for example if it changed the cluster's members.
+      // So once in a while, keep the fault and schedule it near the start of the new run.
       if (!dice.one_in(std::ssize(spec.plan))) continue;
       trigger.set_at_ms(dice.between(0, 3 * raft.election_timeout_ms()));
     } else if (trigger.has_at_ms()) {
@@ -95,8 +96,9 @@ std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_
   return chosen;
 }
 
-// Replaces each large number in the requests with a small random one. The number may be a log
-// index, such as 500, that the shortened run would never reach.
+// We copy `operations` from a long failing run into a much shorter run, to reproduce the failure. A
+// request may mention a log index, such as 500, that the short run never reaches. So this function
+// replaces each large number in the requests with a small random one.
 void lower_numbers(std::vector<ClientOperation>& operations, Dice& dice) {
   int64_t index_max = 3;  // the log begins with a few entries that contain no command
   for (ClientOperation& operation : operations) {
@@ -111,9 +113,9 @@ void lower_numbers(std::vector<ClientOperation>& operations, Dice& dice) {
   }
 }
 
-// Sometimes makes snapshots more frequent, or the network slower. The bug may depend on a snapshot
-// or on a busy follower. A long run gets there through its many operations, but a shortened run has
-// too few, and needs this help.
+// Randomly changes `params` so that snapshots are more frequent or the network is slower. Some bugs
+// need a snapshot or a busy follower, and a short run has too few operations to cause either with
+// the original settings.
 void change_params(Params& params, Dice& dice) {
   if (dice.one_in(2)) {
     Params::Raft& raft = *params.mutable_raft();
@@ -126,8 +128,9 @@ void change_params(Params& params, Dice& dice) {
   }
 }
 
-// Switches on random network errors of the kinds that occur in `noise`. A shortened run cannot
-// reuse `noise` itself, because that list refers to specific messages of the original run.
+// `noise` lists the network errors of the original run, such as lost messages. This function makes
+// the same kinds of errors happen at random in a new run. The list itself cannot be reused, because
+// the new run sends different messages.
 void make_noise_random(const std::vector<NoiseEvent>& noise, Params::Network& network, Dice& dice) {
   // Each kind of error affects 1% to 10% of all messages.
   const int64_t ppm = dice.between(10'000, 100'000);
@@ -148,8 +151,8 @@ RunSpec restaged(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt) {
   Dice dice(attempt);
   const int64_t end_ms = std::min(failed_at_ms, spec.params.duration_ms());
   const int64_t begin_ms = draw_begin_ms(spec, end_ms, dice);
-  // Repeat a few of the faults and operations that led up to the failure, with another seed and
-  // slightly different timing.
+  // Try to reproduce the failure in a shorter run. Keep only a few of the faults and operations
+  // that came before the failure, and vary the seed and the timing.
   RunSpec shorter = spec;
   shorter.seed = attempt;
   shorter.plan = draw_faults(spec, begin_ms, dice);
@@ -157,7 +160,8 @@ RunSpec restaged(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt) {
   if (dice.one_in(2)) lower_numbers(shorter.operations, dice);
   change_params(shorter.params, dice);
   if (dice.one_in(2)) make_noise_random(spec.noise, *shorter.params.mutable_network(), dice);
-  // The failure may need a full table of idempotency keys. A few operations fill only a small one.
+  // Some bugs appear only when the table of idempotency keys is full. So sometimes make the table
+  // small enough for this short run to fill it.
   const auto has_key = [](const auto& each) { return each.manner() == ClientOperation::KEYED; };
   if (std::ranges::any_of(shorter.operations, has_key) && dice.one_in(2)) {
     shorter.params.mutable_workload()->set_keys_max(dice.between(1, kOperationsMax));

@@ -80,9 +80,9 @@ std::string capitalized(std::string text) {
   return text;
 }
 
-// Chooses which client operations to describe at the top of a scenario file, and returns their
-// indexes in `spec.operations`. Chooses the first kToldMax operations, plus any that the run's
-// error `message` mentions.
+// A generated scenario file begins with a comment that summarizes the failing run. This function
+// returns the indexes of the client operations to list in that summary: the first kToldMax, plus
+// any that are named in the error `message`.
 std::vector<size_t> told_operations(const RunSpec& spec, const std::string& message) {
   std::vector<size_t> told;
   for (size_t i = 0; i < spec.operations.size(); ++i) {
@@ -190,8 +190,8 @@ std::string shrunken_scenario_text(const ShrinkResult& result, const std::string
   if (!spec.noise.empty()) story += ", " + count_text(spec.noise.size(), "piece") + " of noise";
   if (!spec.operations.empty()) story += ", " + count_text(spec.operations.size(), "operation");
   if (draws_operations(spec)) story += ", operations drawn";
-  // Replace the underscores in names, such as those of faults, with spaces. If the text quotes a
-  // failed CHECK, leave it alone, because it is C++ code.
+  // Make `story` read like plain English, so that "disk_full" becomes "disk full". But if `story`
+  // quotes a failed CHECK, keep the underscores, because they are part of the C++ code.
   if (!story.starts_with("CHECK(")) std::replace(story.begin(), story.end(), '_', ' ');
   scenario.set_story(capitalized(story) + ".");
   // List only the parameters that differ from their defaults.

@@ -99,14 +99,16 @@ std::vector<int64_t> rounder_values(int64_t value, int64_t unit) {
   // Round more and more finely: to multiples of 1000 ms, then 500 ms, and so on.
   for (const int64_t step : {1000, 500, 100, 50, 10, 5, 1}) {
     const int64_t grain = step * unit;
-    // If `value` is already a multiple of `grain`, finer rounding cannot make it any rounder.
+    // Stop once rounding to a multiple of `grain` no longer changes `value`. For example, 300 ms is
+    // already a multiple of 100 ms, so there is no point in rounding it to a multiple of 50 ms or
+    // 10 ms.
     if (value % grain == 0) break;
     const int64_t below = value / grain * grain;
     const bool nearer_above = value - below > grain / 2;
     for (const int64_t rounded :
          {nearer_above ? below + grain : below, nearer_above ? below : below + grain}) {
-      // Skip a rounded time that is too far from the original. A time may at most double, or change
-      // by 20 ms if that allows more. For example, 3 ms may become 10 ms, but not 50 ms.
+      // Do not let rounding move a time too far. A time below 20 ms may change by up to 20 ms, and
+      // a larger time may at most double. For example, 3 ms may become 10 ms, but not 50 ms.
       const int64_t far = std::max(value, unit * 20);
       if (rounded > 0 && std::max(rounded, value) - std::min(rounded, value) <= far) {
         values.push_back(rounded);

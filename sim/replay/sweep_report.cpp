@@ -68,7 +68,8 @@ std::string add_summary(const dom::element& line, SweepRecord& record) {
         range.at(1).get(part.last_seed) != simdjson::SUCCESS) {
       return "the range of seeds is not valid";
     }
-    // If an earlier sweep ran any of these seeds with the same flags, those runs would count twice.
+    // Reject this range of seeds if it overlaps an earlier range that was run with the same flags.
+    // Otherwise, the report would count the same runs twice.
     for (const SweepRecord::Part& other : record.parts) {
       const uint64_t first = std::max(part.first_seed, other.first_seed);
       if (part.flags == other.flags && first <= std::min(part.last_seed, other.last_seed)) {

@@ -15,8 +15,9 @@ namespace tally::sim {
 struct FailedRun {
   uint64_t seed = 0;
   uint64_t event_count = 0;
-  // The broken rule, such as "election safety: two leaders in one term", or else the verdict, such
-  // as "undecided". Runs of the same kind are assumed to have the same cause.
+  // How the run failed, for example "election safety: two leaders in one term". If the run broke no
+  // rule, this is its verdict instead, such as "undecided". The report groups runs by this text,
+  // assuming that they have the same cause.
   std::string kind;
   std::string message;  // what has happened
   // The commands that repeat and draw the run.

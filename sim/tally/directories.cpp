@@ -51,15 +51,15 @@ bool Directories::accepts(Node& node, const Node& peer, const TallyHost& peer_ho
 }
 
 bool Directories::is_listed(const TallyHost& host, const TallyHost& peer) const {
-  // A node that has lost its disk is replaced by a new node with the same node id, but without the
-  // old votes and log entries. So also compare the ids of the data directories, or `host` would
-  // mistake the new node for the old one (see core/raft/replaced.h).
+  // Compare the id of the peer's data directory as well as its node id. A node that has lost its
+  // disk comes back with the same node id, but must count as a different node, because its votes
+  // and log are gone (see core/raft/replaced.h).
   return nodes_[host.number()].lists.is_listed(peer.id(), peer.directory_id(),
                                                nodes_[peer.number()].was_added);
 }
 
-// Returns the entry for `peer` in `host`'s list of members, or null if there is none. If `peer` has
-// lost its disk, an entry from before the loss does not count.
+// Looks up `peer` in `host`'s list of members. Returns null if `peer` is not listed, or if the list
+// still refers to an older node that had the same id.
 const Member* Directories::find(const TallyHost& host, const TallyHost& peer) const {
   for (const Member& member : nodes_[host.number()].lists.own().members) {
     if (member.id == peer.id() && is_listed(host, peer)) return &member;
@@ -68,8 +68,9 @@ const Member* Directories::find(const TallyHost& host, const TallyHost& peer) co
 }
 
 std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost*>& running) const {
-  // A node learns the new list of members only from a member that it already knows. If all of those
-  // were replaced while the node was down, it refuses every connection from the group.
+  // Find the nodes that can no longer catch up with the group. A node learns about new members only
+  // from members that it already knows. If all the members it knows were replaced while it was
+  // down, it refuses every connection from the group.
   if (running.empty()) return {};
   const auto list_index = [&](const TallyHost* host) {
     return nodes_[host->number()].lists.own().index;
@@ -79,11 +80,12 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
     const Member* member = find(*host, *peer);
     return member != nullptr && member->votes;
   };
-  // The nodes whose list of members includes all running voters, or will include them once the node
-  // has caught up.
+  // The nodes that know who the current voters are. Below, we also add the nodes that will find
+  // this out when they catch up.
   std::vector<const TallyHost*> informed;
-  // The voters whose list of members is outdated, so that they may refuse the current members.
-  // Non-voters are left out, because a node that is still joining accepts even unknown members.
+  // The voters that have an outdated list of members, and so may refuse connections from newer
+  // members. Non-voters do not have this problem: until a new node becomes a voter, it accepts
+  // connections even from members that it does not know.
   std::vector<const TallyHost*> behind;
   for (const TallyHost* host : running) {
     const bool knows_all = std::ranges::all_of(running, [&](const TallyHost* peer) {
@@ -95,8 +97,9 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
       behind.push_back(host);
     }
   }
-  // A node in `behind` can catch up if it knows a node in `informed`, which has the current list of
-  // members. If the node that catches up is still a member, others can then learn the list from it.
+  // Remove from `behind` each node that can get the current list of members from a node in
+  // `informed`. If the removed node is still a member, add it to `informed`, because it can pass
+  // the list on to others.
   for (size_t i = 0; i < informed.size(); ++i) {
     std::erase_if(behind, [&](const TallyHost* host) {
       if (find(*host, *informed[i]) == nullptr) return false;
@@ -122,12 +125,12 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // Drop the message if the receiver's disk was replaced while the message was in flight. A host
   // with a new disk runs a new node, and the connections to the old node are all closed.
   if (sent_at < receiver.disk_since) return false;
-  // The sender's disk was replaced while the message was in flight. A real network could still
-  // deliver the message over the old node's connection.
+  // Handle a message that was sent before the sender's disk was replaced. In a real network, such a
+  // message can still arrive, over a connection that was opened before the replacement.
   if (sent_at < sender.disk_since) {
-    // Deliver a message from before the sender lost its disk only if the receiver does not know the
-    // sender's new data directory yet. A receiver that knows it would have closed the old
-    // connection.
+    // Drop this old message if the receiver has already heard of the sender's new data directory. A
+    // real receiver would then know that the sender was replaced, and would have closed the
+    // connection that carries the message.
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());
   }
@@ -137,8 +140,9 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // learns the newer one.
   const LogIndex sender_index = sender.lists.own().index;
   const LogIndex receiver_index = receiver.lists.own().index;
-  // For simplicity, a simulated node keeps a list of members that a peer has sent it even across a
-  // restart. A real node forgets the list, but soon receives it again.
+  // Give the newer list of members to the node that has the older one. For simplicity, the
+  // simulated node keeps this list even if it restarts. A real node would forget the list, but
+  // would soon receive it again.
   if (sender_index > receiver_index) receiver.lists.add_report(from.id(), sender.lists.own());
   if (receiver_index > sender_index) sender.lists.add_report(to.id(), receiver.lists.own());
   return true;

@@ -28,8 +28,9 @@ class Directories {
   // Returns true if a message that `from` sent at `sent_at` reaches `to`. Returns false if either
   // node refuses the connection, for example because its peer has a new disk.
   bool are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
-  // Returns true if `host` may count the votes and acknowledgements of `peer`. Returns false if
-  // `peer` has replaced a node that lost its data, and `host` has not heard of this yet.
+  // Returns true if `host` may count `peer` towards a quorum. Suppose that node 3 loses its data,
+  // and `peer` is the new node 3. As long as `host` still lists the old node 3 as a member, the
+  // result is false, because `peer` lacks the old node's votes and log entries.
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
   // Call this each time that the node on `host` has handled its input. Copies the node's current
   // list of members into this object. If the list is committed, also remembers the id of each
@@ -38,8 +39,9 @@ class Directories {
   // Call this when `host` has got a new, empty disk. The node on it then counts as a new node: the
   // others refuse it until it has been added to the group.
   void on_new_disk(const TallyHost& host, VirtualTime at);
-  // Returns the id that the node on `host` remembers for the data directory of `peer`, or 0 if the
-  // two nodes have never met. A peer that later shows a different id must have lost its data.
+  // Every data directory has a random id. Nodes remember each other's ids, because a changed id
+  // reveals that a node has lost its data. This function returns the id that `host` remembers for
+  // `peer`, or 0 if it has none yet.
   uint64_t known(const TallyHost& host, NodeId peer) const;
   // Returns true if the host's node has never joined the group and is waiting to be added. A real
   // node reports this to the administrator in its status.
@@ -47,9 +49,10 @@ class Directories {
   // Returns true if the node on `host` has a list of members that contains the id of `peer`. The
   // list may be its own, or one that another node has reported.
   bool has_heard_of(const TallyHost& host, const TallyHost& peer) const;
-  // Returns the numbers of the `running` hosts that can never catch up. Such a host accepts only
-  // the members that it knows, and all of those have been replaced. The operator must replace it as
-  // well.
+  // Suppose that all other members are replaced while a host is down. When the host returns, it
+  // knows none of the new members and refuses their connections, so it can never catch up. The
+  // operator has to replace it too. This function returns the numbers of all such hosts in
+  // `running`.
   std::vector<uint32_t> left_behind(const std::vector<const TallyHost*>& running) const;
 
  private:
@@ -68,8 +71,9 @@ class Directories {
     // For each other node: the id of its data directory, as this node remembers it. 0 if the two
     // nodes have never been in contact.
     std::vector<uint64_t> known;
-    // This node's own list of members, and the lists that other nodes have reported to it. The
-    // reports let a node with an outdated log accept members that have joined in the meantime.
+    // A node accepts connections only from members, but its own log may be too old to mention the
+    // newest ones. So nodes send each other their lists of members. This field holds the node's own
+    // list and the lists that it has received.
     MemberLists lists;
     // The log index of the newest committed list of members that this node has seen.
     LogIndex committed_index;

@@ -94,9 +94,9 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     if (request.is_read) {
       message.operation = QueryRequest{.query = std::move(request.bytes)};
     } else {
-      // The node requires a key to detect duplicates of a request, so make one up. No duplicates
-      // can arrive here, because increments are never forwarded. So the key may expire after 1 ms,
-      // which keeps snapshots small.
+      // This request type requires an idempotency key, so make one up. The key is never needed: a
+      // request could be duplicated only if it were forwarded to another node, and we do not
+      // forward increments. So let the key expire after 1 ms, which keeps snapshots small.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),
                                              .command = Bytes::passing(request.bytes)};
@@ -106,8 +106,8 @@ class GroupNode final : public SystemNode, private Clock, private Network {
 
   void wake() override {
     node_.wake();
-    // Write this group's events to the trace. Skip group 1 to avoid duplicates: the simulator
-    // watches the status of that group only, and traces its changes by itself.
+    // Write this group's events to the trace. Skip group 1, because the simulator already traces
+    // that group by itself, and its events would appear twice.
     if (!env_.is_traced() || group_ == 1) return;
     for (const Note& note : node_.last_notes()) {
       env_.trace(fmt::format("g{}: {}", group_, note_text(note)));

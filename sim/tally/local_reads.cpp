@@ -24,11 +24,12 @@ constexpr Endpoint kLocalClient = kFirstClient + 1'000'000;
 // gets its own random number.
 enum Aspect : uint64_t { kPause = 1, kQuery, kManner };
 
-// A lane is like a thread of a client: it runs one operation at a time. Returns the highest lane
-// number reserved for clients on the network. Clients inside a node's process get higher numbers.
+// Each simulated client runs its operations in numbered "lanes", which are like threads. The
+// ordinary clients, which use the network, own the lanes 1 to N. This function returns N. Clients
+// that run inside a node's process use the lanes from N + 1 on.
 uint64_t last_ordinary_lane(const Params::Workload& workload) {
-  // A client needs one lane for each of its parallel operations. The "+ 1" is for the extra client
-  // that tests the nodes at the end of the run.
+  // Each client has kLanesPerClient lanes, which are like threads that run one operation at a time.
+  // The "+ 1" is for the extra client that tests the nodes at the end of the run.
   return static_cast<uint64_t>(workload.clients() + 1) * kLanesPerClient;
 }
 
@@ -133,9 +134,8 @@ void LocalReads::after_step(const TallyHost& host) {
   end(reader, state.applied_index(), std::move(reply));
 }
 
-// Checks that the answer to a read is recent enough (see the rules in local_reads.h). `index` is
-// the last log entry that the answer includes. `age` is how old the node says that the answer may
-// be.
+// Checks that the answer to a read is recent enough (see the rules in local_reads.h). The answer
+// reflects the log up to `index`. The node claims that the answer is out of date by at most `age`.
 void LocalReads::check(const Reader& reader, LogIndex index, Duration age) {
   const std::string who = fmt::format("n{} answers a read from the state after entry {}",
                                       reader.id.lane - readers_.front().id.lane + 1, index.value());

@@ -27,8 +27,9 @@ namespace tally::sim {
 class TallyHost;
 class Oracles;
 
-// A client either runs inside a node's process or uses the network. Returns that node's id in the
-// first case, and nullopt in the second. `lane` identifies the client in the recorded history.
+// Some simulated clients run inside a node's process, and read from that node directly. Given a
+// client's number in the recorded history (`lane`), this function returns the id of that node.
+// Returns nullopt for an ordinary client, which uses the network.
 std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params);
 
 class LocalReads {
@@ -45,12 +46,13 @@ class LocalReads {
   // client on `host`, and schedules the next one. Returns the request that the node has to answer,
   // or nullopt if stop() was called.
   std::optional<Envelope> begin(uint32_t host);
-  // Call this for each message that the node on `host` sends. If the message answers a read from
-  // begin(), the function handles it and returns true. The caller must then not pass the message to
-  // the network.
+  // Call this for each message that the node on `host` sends. If the message is an answer for the
+  // client on the same host, this function handles it and returns true. The caller must then not
+  // send it over the network.
   bool take_answer(uint32_t host, const Envelope& envelope);
-  // Completes the read of the client on `host`, if the read was waiting for a log entry that the
-  // node has now applied. Call this each time that the node has handled its input.
+  // Call this after each step of the node on `host`. The host's client may be waiting to read until
+  // the node has applied a certain log entry. If that entry is now applied, this function completes
+  // the read.
   void after_step(const TallyHost& host);
 
   // Call this after the run. Passes the answers to all linearizable reads to the Workload object,
@@ -88,8 +90,10 @@ class LocalReads {
     // For a read of the kind kToken: names a log entry that the node must have applied before it
     // answers.
     Token token;
-    // Used only with kReadIndex. The log index that the node must apply before the client may look
-    // at the state machine. nullopt until the node has told the client this index.
+    // The client runs in the same process as its node, so it can read the state machine directly.
+    // To get up-to-date data, it first asks the node for a read index, and waits until that index
+    // is applied. This field holds the index. It is nullopt until the node answers, and for all
+    // other kinds of reads.
     std::optional<LogIndex> index;
   };
   // Records that the log was committed up to `index` at the time `at`. Used to check that the
@@ -120,8 +124,8 @@ class LocalReads {
   // One simulated client for each host, indexed by host number. Each client reads from the node on
   // its own host.
   std::vector<Reader> readers_;
-  // Names the newest log entry that any of these clients has seen in an answer. A read with
-  // Manner::kToken demands an answer that is at least this new.
+  // The term and index of the newest log entry that any local client has seen in an answer. A
+  // client can send this token with a read, to demand an answer that is at least as new.
   Token newest_token_;
   // The history of the commit index, oldest first, with one element for each time that it grew.
   std::vector<CommittedAt> committed_;

@@ -56,15 +56,17 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
     on_answer(node, from, snapshot_reply->term, snapshot_reply->sent_at, /*repair=*/0,
               /*full=*/false);
   } else if (const auto* timeout_now = std::get_if<TimeoutNow>(&envelope.message)) {
-    // TimeoutNow makes the node begin an election in the next term, so the node no longer follows
-    // its leader. Record this in the same way as a message that carries the next term.
+    // A leader sends TimeoutNow to hand over leadership. If it does so in term 5, the receiver
+    // starts an election in term 6, and no longer follows that leader. So treat the message as if
+    // it carried term 6.
     node.told_term = std::max(node.told_term, timeout_now->term + 1);
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
     if (!vote->granted) node.told_term = std::max(node.told_term, vote->term);
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
-    // A node with a working leader ignores vote requests and their terms (thesis §4.2.3). So record
-    // the request's term only if the leader has given up: the request comes from the leader itself,
-    // or from a node that a leader has asked to take over.
+    // A node must ignore a vote request, including its term, while it has a working leader (thesis
+    // §4.2.3). There are two exceptions: the leader itself is asking for votes, or a leader has
+    // asked the sender to take over. In both cases, the old leader is no longer leading, so the
+    // term counts.
     const bool counts = from == node.leader || from == node.arrived_from ||
                         asked_for_.contains({from, request->term});
     if (counts && !request->pre_vote) node.told_term = std::max(node.told_term, request->term);
@@ -153,9 +155,9 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   watch_disk(host, node);
   if (raft.is_leader()) {
     if (has_noted(host, {NoteKind::members_change_begun, NoteKind::members_changed})) {
-      // The leader has just changed the members, so only record who is new. Checking its decisions
-      // now could raise a false alarm: it made them with a quorum of the old members, not the new
-      // ones.
+      // The leader has just changed the group's members, so record the new members and skip the
+      // checks for this step. The leader acted on a quorum of the old members, but the checks would
+      // use the new members, and could raise a false alarm.
       meet_members(host, node);
     } else {
       check_leads_on(host, node, oracles);
@@ -187,12 +189,13 @@ void NeedlessElections::check_votes(const TallyHost& host, const Watched& node,
   }
 }
 
-// Reports a violation if the node has just granted a vote against a leader that it has recently
-// heard from. `node` is its state before the vote. `kind` is "vote" or "pre-vote".
+// Reports a violation if the node has just voted for a candidate although it recently heard from a
+// different leader. `node` holds what we knew about the node before the vote. `kind` is "vote" or
+// "pre-vote".
 void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, Candidacy candidacy,
                                    std::string_view kind, Oracles& oracles) const {
-  // A node that has just learned of a newer term knows that its leader is out of date. It may then
-  // vote for anyone, so there is nothing to check.
+  // A node must not vote for another candidate while it has a working leader. But if the node has
+  // just learned of a newer term, its leader is out of date, so the vote is allowed.
   if (node.told_term > node.hard_state.term) return;
   const bool led = node.leads_term != Term(0);
   const bool followed = node.leader != kNoNode && node.leader != candidacy.first &&
@@ -216,7 +219,8 @@ void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, C
 // `ignored` do not count.
 bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node,
                                     uint32_t ignored) const {
-  // A follower is in contact if it has answered a message that was sent after this time.
+  // A follower counts towards the quorum only if it has answered a message that the leader sent
+  // within the last election timeout.
   const Time since = host.clock() - timeout_;
   return host.node().raft().members().quorum_value<bool>([&](NodeId id) {
     const uint64_t number = id.value() - 1;
@@ -257,8 +261,9 @@ void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
 // the leader before it stepped down.
 void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
                                         Oracles& oracles) const {
-  // A leader may step down if too few healthy followers answer it. This check cannot see when a
-  // damaged log is repaired, so it treats a follower that has reported damage as not answering.
+  // A leader may step down when it has lost its quorum, and a follower with a damaged log does not
+  // count towards a quorum. We know which followers have reported damage, but not whether they have
+  // recovered. To avoid a false alarm, assume that they are all still damaged.
   if (!is_answered(host, node, /*ignored=*/node.damaged)) return;
   if (has_noted(host, {NoteKind::stepped_down_slow_disk, NoteKind::stepped_down_full_disk,
                        NoteKind::stepped_down_removed})) {
@@ -277,8 +282,9 @@ void NeedlessElections::check_step_down(const TallyHost& host, const Watched& no
 void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
                                    Oracles& oracles) const {
   if (host.node().last_output().accepted.empty()) return;
-  // Use only the reports of full disks that had arrived by the leader's previous step
-  // (`full_before`). The leader may have accepted the write before it read any newer report.
+  // A client's write and a follower's "disk full" report can reach the leader in the same step. The
+  // leader may handle the write first, and is then right to accept it. So judge the leader only by
+  // the reports from earlier steps (`full_before`).
   const bool has_room = host.node().raft().members().quorum_value<bool>(
       [&](NodeId id) { return (node.full_before >> (id.value() - 1) & 1) == 0; });
   if (has_room) return;
@@ -289,7 +295,9 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
                               name_of(host), node.leads_term.value(), full_count, nodes_.size()));
 }
 
-// Checks that a leader steps down when it can no longer do its work.
+// A leader cannot serve clients if it has lost contact with a quorum, or if its disk hangs. This
+// function checks that the leader steps down once either problem has lasted for an election
+// timeout.
 void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
                                        Oracles& oracles) const {
   // A leader must step down if no quorum has answered it for too long. To avoid false alarms, count

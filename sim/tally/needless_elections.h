@@ -48,8 +48,9 @@ class NeedlessElections {
   // this time must not help to replace this leader.
   NeedlessElections(uint32_t node_count, Duration timeout);
 
-  // The simulator must call the following functions to tell this class what each node does. If a
-  // node breaks a rule, the violation is reported to the argument `oracles`.
+  // This class does not watch the nodes by itself. The simulator must tell it about each event by
+  // calling the functions below. Some of them also check the node's behavior, and call
+  // `oracles.violate()` if the node has broken a rule.
 
   // Call this when the host's node has started.
   void on_start(const TallyHost& host);
@@ -72,7 +73,9 @@ class NeedlessElections {
  private:
   // A candidate and the term in which it wants to lead.
   using Candidacy = std::pair<NodeId, Term>;
-  // What this class remembers about one node, so that it can check what the node does next.
+  // The recent history of one node, such as when it last heard from a leader. We need this history
+  // to judge the node's actions. For example, a node must not vote for a new leader just after
+  // hearing from the current one.
   struct Watched {
     // The node's term and vote after its previous step. Comparing them with the current values
     // reveals a new vote.
@@ -85,17 +88,17 @@ class NeedlessElections {
     NodeId leader;
     Term leader_term;
     Time heard_at = Time::min();
-    // A leader's message may be waiting for the node to handle it. These fields hold the message's
-    // sender and term, or kNoNode and 0 if no such message is waiting. If several are waiting, the
-    // one with the highest term counts.
+    // The sender and term of a leader's message that has arrived, but that the node has not handled
+    // yet. kNoNode and 0 if there is no such message. If there are several, the one with the
+    // highest term is kept.
     NodeId arrived_from;
     Term arrived_term;
     // True if a leader's message is waiting to be handled, but the node has meanwhile learned that
     // this leader has died. The message is then no sign that the leader is alive.
     bool is_arrived_gone = false;
-    // The highest term in the messages that the node is about to handle. A vote request is included
-    // only if the leader has given up its role, because otherwise the node must ignore the
-    // request's term.
+    // The highest term in the messages that the node is about to handle. Vote requests normally do
+    // not count, because a node with a working leader must ignore them. They count only if the
+    // sender is that leader itself, or was asked by a leader to take over.
     Term told_term;
     // For a leader: when it sent the newest message that each follower has answered, by the
     // leader's clock. The leader must step down if too few of these times are recent.
@@ -103,9 +106,8 @@ class NeedlessElections {
     // For a leader: the followers that have reported a full disk in their newest answer. There is
     // one bit for each node, and bit 0 stands for node 1.
     uint32_t full = 0;
-    // The members that this leader had when they were last examined, as a bit mask: node N has the
-    // bit 1 << N. A member that is missing from the mask has just joined. Used only while the node
-    // leads.
+    // For a leader: a bit mask of the members that we have already seen, used to detect newly added
+    // members. Bit N stands for the node with id N.
     uint32_t members = 0;
     // For a leader: the followers whose disks were reported full as of its previous step. The
     // leader may not have read newer reports yet. Bit 0 stands for node 1.

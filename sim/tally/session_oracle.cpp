@@ -92,8 +92,9 @@ bool SessionOracle::has_room_for(const LogCommand& command) const {
         return each.second.origin == command.origin &&
                each.second.is_question == command.command.empty();
       }));
-  // The second condition stops one address from filling all the remaining room. For example, an
-  // address that has 100 keys gets another one only if there is room for more than 100.
+  // The table of idempotency keys has limited room, and one client IP address must not fill it. So
+  // an address gets another key only if it holds fewer keys than its quota, and also fewer than the
+  // table has free slots.
   return held < command.origin_key_count_max && held < command.key_count_max - keys_.size();
 }
 

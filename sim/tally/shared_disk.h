@@ -69,10 +69,12 @@ class SharedDisk final : private DiskClient {
 
    private:
     std::string path(std::string_view file) const { return prefix_ + std::string(file); }
-    // Returns a unique token to use on the shared disk in place of `token`, because two groups may
-    // choose the same token.
+    // The caller of a disk operation picks a number (a token), and gets it back when the operation
+    // completes. Several Raft groups share this disk, so their tokens could collide. This function
+    // remembers `token` and returns a unique replacement.
     DiskToken remember(DiskToken token) {
-      // Save the caller and its own token, so that on_disk_done() can pass the result back.
+      // Remember who started this disk operation and which id (`token`) they gave it. When the
+      // operation completes, we report the result to that caller under that id.
       whole_.calls_[++whole_.call_count_] = {client_, token};
       return whole_.call_count_;
     }

@@ -31,7 +31,8 @@ void TallyCluster::connect_to_running_nodes(const TallyHost& host) {
   for (const auto& other : hosts_) {
     if (other->state() != Host::State::kUp || !can_connect(host, *other)) continue;
     const TallyHost& peer = host_at(other->number());
-    // Real nodes connect only if each of them finds the other in some list of members.
+    // Outside the simulator, two nodes connect only if each knows the other as a member of the
+    // group. Apply the same rule here.
     if (!directories_.has_heard_of(host, peer) || !directories_.has_heard_of(peer, host)) continue;
     directories_.are_connected(host, env_.queue.now(), peer);
   }
@@ -42,8 +43,9 @@ bool TallyCluster::admit(const Host& host, const Packet& packet, VirtualTime sen
   if (!is_client(packet.from)) {
     const TallyHost& sender = host_at(node_of(packet.from).value() - 1);
     if (!directories_.are_connected(sender, sent_at, receiver)) {
-      // The sender or the receiver may have refused the other only because its list of members is
-      // outdated. Real nodes would get a newer list from any peer, so simulate that and try again.
+      // The connection was refused, perhaps because one of the two nodes has an outdated list of
+      // members. Let both nodes get the latest list from their other peers, as they would in
+      // production. Then try the connection again.
       connect_to_running_nodes(sender);
       connect_to_running_nodes(receiver);
       if (!directories_.are_connected(sender, sent_at, receiver)) return false;
@@ -69,8 +71,9 @@ void TallyCluster::after_step(Host& stepped) {
     // A follower may lose log entries only if a fault has made its disk lose a write.
     const bool lost = note.kind == NoteKind::follower_lost_entries &&
                       !host_at(note.peer.value() - 1).has_lost_write();
-    // A report that another node has broken the protocol also reveals a bug, because the simulator
-    // never forges messages between nodes.
+    // A node reports an "impossible" event when it receives a message that no correct node would
+    // send. The simulator never forges messages between nodes, so such a report means that there is
+    // a bug.
     if (is_impossible(note.kind) || lost) {
       oracles_.violate("check", kNoteNames[static_cast<size_t>(note.kind)],
                        fmt::format("n{} reports: {}", host.id().value(), note_text(note)));
@@ -114,8 +117,9 @@ std::optional<std::vector<Member>> TallyCluster::next_members(
   std::vector<Member> next = next_step(leader, fault, targets);
   if (next == leader.members().list()) return std::nullopt;
   const TallyHost& host = host_at(leader.number());
-  // The original members are listed with directory id 0, because their ids were unknown when the
-  // group was configured. Fill in the ids that the leader has learned since, as a real leader does.
+  // Besides its node id, each member has a directory id, which identifies its data directory. For
+  // the original members this is 0 (unknown) at first. Fill in the directory ids that the leader
+  // has learned by now, as a real leader does.
   for (Member& member : next) {
     if (member.directory_id != 0) continue;
     member.directory_id =

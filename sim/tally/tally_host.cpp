@@ -252,8 +252,9 @@ bool TallyHost::request_members(std::vector<Member> members, std::string& refusa
 uint64_t TallyHost::priority() const {
   const int64_t period_ms = env_.params.raft().priority_ms();
   if (period_ms == 0) return RaftConfig().priority;
-  // Freeze the nodes' priorities for leadership when the faults end. The simulator then tests
-  // whether the cluster makes progress, and further changes of leader would disturb that test.
+  // Each node's priority for becoming leader changes at random, but only until the simulator stops
+  // injecting faults. After that, the simulator tests whether the cluster makes progress, and more
+  // changes of leader would disturb this test.
   const Duration end = ms(env_.params.duration_ms());
   const Duration elapsed = std::min(env_.queue.now().time_since_epoch(), end);
   const uint64_t bits = draw(env_.seed, static_cast<uint64_t>(Stream::kPriority), number(),
@@ -347,8 +348,8 @@ std::string TallyHost::proposals_text(const std::string& causes) const {
     add_to_list(text, "; ", fmt::format("proposes entry {}", accepted.index.value()));
     std::string untold;
     for (const std::string& what : command_texts(log.at(accepted.index), env_.workload)) {
-      // The trace line begins with `causes`, which says why the node ran. Do not repeat a command
-      // that is already mentioned there.
+      // Avoid printing the same command twice on one line of the trace. `causes` is the text at the
+      // start of the line, and may already mention this command.
       if (causes.find(what) == std::string::npos) add_to_list(untold, ", ", what);
     }
     if (!untold.empty()) text += ": " + untold;

@@ -31,8 +31,8 @@ class TallyHost final : public Host, private tally::Network {
   TallyHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
             LocalReads* local_reads = nullptr);
 
-  // Marks the host as no longer damaged if its node has recovered completely from a disk fault. As
-  // long as is_damaged() is true, call this each time that the node has handled an event.
+  // Checks whether the node has fully recovered from a disk fault, and if so, makes is_damaged()
+  // return false. Call this after every event that the node handles while is_damaged() is true.
   void settle_damage();
   // Returns true if this host's disk has ever silently lost a write. The node may then lack log
   // entries that it has acknowledged, and the simulator must not report this as a bug in the node.

@@ -28,8 +28,9 @@ uint64_t chain_on(uint64_t before, const Entry& entry) {
 // `bytes`. If the file has no batch, the header has the position {0, 0}.
 BatchHeader newest_batch(uint64_t segment, std::string_view bytes) {
   BatchHeader newest;
-  // Simply try every possible offset. This function is used to check the node's recovery code, so
-  // it must not rely on that code.
+  // Records in a log file are aligned to 8 bytes, so try to parse one at every multiple of 8. This
+  // brute-force search is deliberate: its result is used to check the node's recovery code, so it
+  // must not depend on that code.
   for (size_t offset = 0; offset < bytes.size(); offset += 8) {
     RecordView record;
     size_t consumed = 0;
@@ -75,9 +76,9 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const Media before = std::move(watched.media);
-  // The term and vote that the restarted node must still know, unless it reports them as lost. If
-  // disk damage erased them earlier, expect the values from before the damage, which a backup may
-  // have restored.
+  // The term and vote that the node must remember after this restart, unless it reports them as
+  // lost. Normally these are the last durable values. If disk damage has erased those, use the
+  // values from before the damage.
   const HardState& promised = watched.votes_lost ? watched.lost.hard_state : before.hard_state;
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
   // term.
@@ -114,9 +115,9 @@ void TallyOracles::on_start(const TallyHost& host) {
       watched.lost.terms.clear();
     }
   }
-  // `watched.repairing` is our own record that the node is repairing a damaged log. Do not clear it
-  // here, even if the node has finished. after_step() clears it, and then also checks that the
-  // repair has brought back all necessary log entries.
+  // Set our flag if the node is repairing its damaged log, but do not clear it here. after_step()
+  // must still see the flag, so that it can check the result of a finished repair before clearing
+  // it.
   watched.repairing |= raft.is_repairing();
   watched.votes_lost = raft.votes_lost();
   watched.media = Media{raft.hard_state(), committed_terms(raft.log().base_index())};
@@ -170,8 +171,8 @@ bool TallyOracles::has_entries(const TallyHost& host, const std::vector<Term>& t
   return true;
 }
 
-// A node repairs a damaged log by getting the lost entries from the leader. If the repair has just
-// ended, this function checks that the node has every entry that was committed when it began.
+// Does nothing while the node is still repairing its damaged log. Once the repair has ended, checks
+// that the node has every entry that was committed before the repair started.
 // REQUIRES: watched.repairing
 void TallyOracles::check_repair(const TallyHost& host, Watched& watched) {
   if (host.node().raft().is_repairing()) return;
@@ -203,8 +204,9 @@ std::vector<Term> TallyOracles::committed_terms(LogIndex last) const {
 void TallyOracles::begin_log(const TallyHost& host, Watched& watched) {
   const EntryMark& base = host.node().raft().log().base();
   const uint64_t count = base.index.value();
-  // Later checks compare logs by the terms and hashes of their entries. For the entries that the
-  // snapshot has replaced, copy these from the list of committed entries.
+  // Later checks need the term and hash of every log entry, including the entries that the snapshot
+  // has replaced. The node no longer has those entries, so take their terms and hashes from our
+  // list of committed entries.
   watched.chains.clear();
   watched.terms = committed_terms(base.index);
   watched.snapshot_index = base.index;
@@ -246,13 +248,15 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
   nodes_[host.number()] = std::move(fresh);
 }
 
-// Returns what the checks have recorded about `member`. If the member has lost its disk and a new
-// node has taken over its id, returns the record of the old node.
+// Returns what we have recorded about `member`. A node id alone is not enough to find this record.
+// For example, if node 3 loses its disk, a new node 3 starts with an empty one. If `member` still
+// describes the old node 3, this function returns the old node's record.
 const TallyOracles::Watched& TallyOracles::watched_as(const Member& member) const {
   const Watched& newest = nodes_[member.id.value() - 1];
   for (const Watched& earlier : newest.earlier) {
-    // Nodes that share a node id differ in the ids of their data directories. A member with
-    // directory id 0 has been in the group from the start, so it matches the first, oldest record.
+    // Several nodes may have used this node id one after another, so find the right one by the id
+    // of its data directory. An id of 0 stands for the group's original member. That is the oldest
+    // node, which this loop visits first.
     if (member.directory_id == 0 || member.directory_id == earlier.directory_id) return earlier;
   }
   return newest;
@@ -263,15 +267,17 @@ void TallyOracles::on_start_refused(const TallyHost& host) {
           fmt::format("{}: {}", name_of(host), host.refusal()));
 }
 
-// Reports a violation: recovery has found damage on a disk that no fault has damaged. Either
-// recovery is wrong, or the node relied on data that it had never made durable.
+// Reports a bug: at startup, the node found its disk damaged, although the simulator never damaged
+// it. Either the recovery code is wrong, or the node relied on data that it had never synced.
 void TallyOracles::undamaged(const TallyHost& host, const std::string& message) {
   violate("durability", "recovery calls an undamaged disk damaged",
           fmt::format("{}: {}", name_of(host), message));
 }
 
-// Called when disk damage has made a node forget its votes. Drops our record of the votes that it
-// gave itself in terms that no other node has reached, so that voting again there is no violation.
+// Called when disk damage has erased a node's votes. Suppose that the node voted for itself in term
+// 9, while all other nodes are still in term 8. That vote has had no effect, so voting again in
+// term 9 is harmless. This function deletes such votes from our records, so that we report no
+// violation.
 void TallyOracles::forget_candidacy(const TallyHost& host, Watched& watched) {
   Term reached;
   for (const Watched& other : nodes_) {
@@ -333,8 +339,9 @@ void TallyOracles::on_media(uint32_t host, std::string_view bytes) {
 
 void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
   Watched& watched = nodes_[host.number()];
-  // While a node's damaged log is being repaired, the node must not vote or acknowledge entries.
-  // The flag is tested twice because check_repair() clears it if the repair has just ended.
+  // A node must not vote or acknowledge entries while it is repairing its damaged log. Test
+  // `watched.repairing` a second time, because check_repair() sets it to false if the repair has
+  // just ended.
   if (watched.repairing) check_repair(host, watched);
   if (watched.repairing) check_silence(host, envelope.message);
   Term term_shown;
@@ -404,14 +411,15 @@ void TallyOracles::check_vote_shown(const TallyHost& host, Watched& watched, Ter
 // Called when the leader asks the node `to` to take over. Checks that the leader's whole log is
 // durable on that node.
 void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
-  // A leader that was removed from the group may hand over to a node that lacks entries. It steps
-  // down as soon as its removal is committed, so it cannot wait for that node to catch up.
+  // Skip this check if the leader has been removed from the group. Such a leader must step down as
+  // soon as its removal is committed, so it cannot wait for its successor to catch up.
   const Members& members = host.node().raft().members();
   const Member* member = members.find(to);
   if (!members.is_voter(host.id()) || member == nullptr) return;
   const Watched& chosen = watched_as(*member);
-  // Do not require `to` to have the leader's whole log if a disk fault may have destroyed entries
-  // on `to`. The leader cannot know that entries were lost after `to` had acknowledged them.
+  // A leader should hand over only to a node that has its whole log. But a disk fault can destroy
+  // entries after the chosen node has acknowledged them. The leader cannot know this, so we do not
+  // count it as a bug.
   if (chosen.repairing || chosen.lost_write) return;
   const Log& log = host.node().raft().log();
   const std::vector<Term>& terms = chosen.media.terms;
@@ -558,8 +566,8 @@ void TallyOracles::check_log(const TallyHost& host, Watched& watched, LogIndex f
   }
 }
 
-// Records that the node's log has got an entry with a new list of members. If the node has created
-// this entry as the leader, also checks that the change is allowed.
+// Called when a membership change is appended to the node's log. Records the new list of members.
+// If this node is the leader that created the entry, also checks that the change is allowed.
 void TallyOracles::learn_members(const TallyHost& host, Watched& watched, const Entry& entry) {
   const std::optional<Members> next = Members::decode(entry.data.view());
   // An entry that cannot be decoded need not be reported here, because it makes a CHECK fail in the
@@ -607,11 +615,13 @@ MemberChanges TallyOracles::member_changes() const {
 bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const auto& [since, members] = watched.members_at[i];
-    // A node that has lost its disk is replaced by a new node with the same id. So also use
-    // find_in() to check that the listed voter is this node, and not the one that it replaced.
+    // Checking the node id is not enough, because a node that loses its disk is replaced by a new
+    // node with the same id. find_in() also compares the id of the data directory, which differs
+    // between the two nodes.
     if (members.is_voter(host.id()) && host.find_in(members) != nullptr) return true;
-    // Stop if the node already knew before its current step that this list of members is committed.
-    // Older lists then no longer give it the right to begin an election.
+    // We search the lists of members from newest to oldest. End the search at the first list that
+    // the node knew to be committed before the current event. Being a voter in an even older list
+    // does not allow a node to start an election.
     if (since <= watched.commit_index) break;
   }
   return false;
@@ -665,9 +675,9 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
 
 // Checks that a quorum has voted for this new leader.
 void TallyOracles::check_elected(const TallyHost& host, const Watched& watched) {
-  // There is no need to count the leader's votes if the members have never changed and no node has
-  // lost its disk. With fixed voters, a second leader requires a node to vote twice in one term,
-  // which check_vote_shown() detects.
+  // Skip this check if the members have never changed and no node has lost its disk. In that case,
+  // two leaders can win the same term only if some node votes twice, and check_vote_shown() already
+  // detects that.
   const bool is_first_group = std::all_of(nodes_.begin(), nodes_.end(),
                                           [](const Watched& each) { return each.earlier.empty(); });
   if (watched.members_at.size() == 1 && is_first_group) return;
@@ -719,8 +729,9 @@ bool TallyOracles::holds(const Watched& watched, LogIndex index, Term term) {
   const auto held = [&](const std::vector<Term>& terms) {
     return index.value() <= terms.size() && terms[index.value() - 1] == term;
   };
-  // A node that is repairing a damaged log still counts as holding the entries that it lost. It may
-  // have acknowledged them earlier, and a leader unaware of the loss may rightly commit them.
+  // Suppose that a node acknowledges an entry, and disk damage then destroys its copy. The leader
+  // does not know this, and commits the entry. That is not a bug in the leader. So we keep counting
+  // the lost copy while the node repairs its log.
   return held(watched.media.terms) || (watched.repairing && held(watched.lost.terms));
 }
 
@@ -799,8 +810,9 @@ void TallyOracles::check_commit(const TallyHost& host, Watched& watched) {
 void TallyOracles::check_lease(const TallyHost& host) {
   const Node& node = host.node();
   const LogIndex known = node.raft().commit_index();
-  // No newer leader may commit anything until the lease ends, so no node may have a higher commit
-  // index than this leader.
+  // This leader has just answered a read without asking its followers, relying on its lease. That
+  // is safe only if no newer leader has committed anything. So check that this leader knows of
+  // every committed entry.
   if (known >= committed_index()) return;
   violate("reads", "a lease has not ended when a newer leader commits",
           fmt::format(

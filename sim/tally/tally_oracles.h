@@ -74,9 +74,9 @@ class TallyOracles final : public Oracles {
 
   // Call this when the host's node has started.
   void on_start(const TallyHost& host);
-  // Returns true if the host's disk may silently lose `entries`, because each is also durable on a
-  // quorum of other nodes. If so, records them as lost, and the caller must remove them from the
-  // disk.
+  // Asks whether the simulator is allowed to delete `entries` from the host's disk, to simulate a
+  // lost write. Returns true only if each entry is also durable on a quorum of other nodes. In that
+  // case, this function records the entries as lost, and the caller must delete them.
   bool may_lose(uint32_t host, const std::vector<Entry>& entries);
   // Call this when the host has lost its data directory, before it starts a new node with an empty
   // one.
@@ -116,9 +116,9 @@ class TallyOracles final : public Oracles {
     LogTime log_time;
     // The virtual time at which the entry was first seen in a log.
     VirtualTime seen_at;
-    // The simulator sometimes makes a host's clock jump forward. This is the sum of all such jumps,
-    // on any host, before this entry was first seen. The entry's timestamp may be ahead by that
-    // much.
+    // How far this entry's timestamp may be ahead because the simulator has made clocks jump
+    // forward. For example, if one host's clock jumped by 2 s and another's by 3 s before the entry
+    // was created, this is 5 s.
     Duration jumped;
   };
   struct Committed {
@@ -167,8 +167,9 @@ class TallyOracles final : public Oracles {
     // for each log entry that changes the members.
     std::vector<MembersAt> members_at;
     Media media;
-    // The last index that the node's durable snapshot covers. Entries up to here count as durable
-    // even if `media` lacks them, because a node stores a snapshot before it updates its log.
+    // The log entries up to this index are in a durable snapshot on the node. They count as durable
+    // even if the log on disk lacks them, because a node saves a snapshot first and updates its log
+    // afterwards.
     LogIndex snapshot_index;
     // For each term, the candidate that the node has voted for, as seen in the messages that it
     // sent. The map is kept across restarts, because even a restarted node must not vote twice in
@@ -188,8 +189,9 @@ class TallyOracles final : public Oracles {
     // True if the host's disk has ever silently lost a write. The simulator then does not count it
     // as a bug if the node lacks entries that it has acknowledged.
     bool lost_write = false;
-    // The records of this host's earlier nodes, which lost their disks, oldest first. The checks
-    // still need them, because such a node remains a member until the group removes it.
+    // When a host loses its disk, a new node replaces the old one. This list keeps the last state
+    // of each old node, oldest first. The checks still need it, because an old node remains a
+    // member until the group removes it.
     std::vector<Watched> earlier;
   };
 
@@ -243,8 +245,9 @@ class TallyOracles final : public Oracles {
   std::vector<MembersAt> committed_members_;
   // Every membership change that a leader has begun, oldest first.
   std::vector<Change> changes_;
-  // A summary of the state that every node must have after applying a certain log entry. The first
-  // node that is seen with this applied index provides the values. Later nodes must match them.
+  // A summary of a node's state after it has applied a given log entry. We record it from the first
+  // node that we see at this point in the log, and check that all other nodes have the same state
+  // there.
   struct StateAfterEntry {
     NodeId node;  // kNoNode if this class has never seen a node in exactly this state
     uint64_t state_hash = 0;

@@ -18,14 +18,13 @@
 namespace tally::sim {
 namespace {
 
-// An increment by this amount brings a counter close to the limit of int64_t.
-//
-// The amount must be a multiple of the other amounts (1, 10 and 100). Otherwise the linearizability
-// checker needs its slow search, which might not reach a verdict.
+// A huge increment, used to test counters near the limit of int64_t. It is a multiple of the other
+// increments (1, 10 and 100), because the linearizability checker can then use a fast greedy
+// algorithm. Otherwise, the checker needs a slow search, which may give up without a verdict.
 constexpr int64_t kEdgeDelta = 9'223'372'036'854'775'800;
 
-// The kinds of random choices that this workload makes. The value is hashed into the random number,
-// so that different kinds of choices are independent.
+// The kinds of random choices that this workload makes. Each kind passes its own constant to the
+// random number function, so that the choices are independent of each other.
 enum Aspect : uint64_t {
   // The missing numbers are used by sim/world/sim_clients.cpp.
   kName = 3,
@@ -35,9 +34,9 @@ enum Aspect : uint64_t {
   kBounded = 10,
   kEdge = 11,
 };
-// Random choices are normally derived from a number that identifies a client's thread. Choices
-// about a counter itself, such as its bounds, use this number instead. It is too high to belong to
-// any thread.
+// A dummy thread id. Our random number function takes the id of a simulated client thread, so that
+// each thread gets different numbers. We pass this id when we choose a counter's settings, such as
+// its bounds, which belong to no thread. It is higher than all real ids.
 constexpr uint64_t kNameKey = 1'000'000;
 
 Increment increment_of(const ClientOperation& operation) {
@@ -118,9 +117,9 @@ Operation::Status CounterWorkload::record(const OperationId& id, const ClientOpe
                                           Ending ending) {
   std::string_view reply = ending.reply;
   const CounterAnswer answer = take_answer(reply);
-  // If the client sent an increment and a read together in one command (PIPELINED), the status is
-  // kOk even if the increment was rejected. The history must show the rejection, so look at the
-  // increment's own answer.
+  // We must record whether the increment was rejected. Normally, the command's status tells us. But
+  // a PIPELINED command bundles the increment with a read, and its status is kOk even after a
+  // rejection. In that case, only `answer.error` shows the rejection.
   const bool pipelined = operation.manner() == ClientOperation::PIPELINED;
   const bool refused = pipelined && answer.error != CounterAnswer::Error::kNone;
   if (ending.status == Operation::Status::kOk && refused) {

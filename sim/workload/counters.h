@@ -42,7 +42,8 @@ class CounterWorkload final : public Workload {
   std::string reply_text(std::string_view reply) const override;
 
  private:
-  // A counter that the clients use. Its properties are chosen at random before the run.
+  // The name of one counter, and the settings that say how the clients increment it. The settings
+  // are chosen at random before the run.
   struct Name {
     std::string text;
     // True if all increments of this counter are negative.

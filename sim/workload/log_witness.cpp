@@ -18,9 +18,10 @@
 namespace tally::sim {
 namespace {
 
-// This constant is hashed into the random number that chooses a client's command. The clients'
-// other random choices use other constants (see sim/world/sim_clients.cpp). With equal constants,
-// two choices would get the same random number.
+// The simulator computes random numbers by hashing, so equal inputs give equal numbers. Each kind
+// of choice therefore adds its own constant to the inputs. This one is for choosing a client's
+// command. It must differ from the constants for the clients' other choices, in
+// sim/world/sim_clients.cpp.
 constexpr uint64_t kCommandAspect = 4;
 
 // The answer that a client should have got for one command. It is found by replaying the log after
@@ -224,7 +225,8 @@ void LogWitness::check_real_time(Oracles& oracles) const {
   }
 }
 
-// Checks one command that was executed when the log was replayed after the run.
+// Checks one command from the log: a client must have sent it, it must not be executed twice, and
+// the client's answer must match `expected`.
 void LogWitness::check_command(const OperationId& id, const Ending& expected, Oracles& oracles) {
   // A client must really have sent the command.
   const auto found = commands_.find(id);
@@ -241,7 +243,7 @@ void LogWitness::check_command(const OperationId& id, const Ending& expected, Or
         {involved(seen)});
   }
   seen.executed = true;
-  // The client must have got the same answer as the replay.
+  // Check that the answer that the client received matches `expected`, the correct answer.
   check_answer(seen, expected, oracles);
   order_.push_back(&seen);
 }

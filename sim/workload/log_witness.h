@@ -61,8 +61,8 @@ class LogWitness final : public Workload {
     OperationId id;
     ClientOperation operation;
     Ending ending;
-    // True once the command has been executed while the log is replayed after the run. A second
-    // execution is a violation. Not used for queries.
+    // After the run, we replay the log. This flag is set when the replay executes this command, so
+    // that we can report a violation if it is executed a second time. Not used for queries.
     bool executed = false;
   };
 

@@ -216,8 +216,9 @@ std::string draw_command(uint64_t random) {
   };
   const bool by_selector = pick(random, 4, 4) == 0;
   std::string target = by_selector ? "{" + draw_selector(random) + "}" : draw_id(random);
-  // Give one command in four a version limit: "h1@50" is refused if the version of h1 is above 50.
-  // Versions grow with each change, so refusals become more frequent later in the run.
+  // Make one command in four conditional: it is refused if the record's version is higher than the
+  // number after "@". Versions grow with every change, so more commands are refused later in the
+  // run.
   if (pick(random, 5, 4) == 0) target += fmt::format("@{}", pick(random, 6, 200));
   const std::string place = fmt::format("{} {}", draw_table(random), target);
   switch (pick(random, 7, 8)) {

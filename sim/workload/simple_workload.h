@@ -18,11 +18,10 @@
 
 namespace tally::sim {
 
-// LogWitness (sim/workload/log_witness.h) passes these requests to the clients, and checks the
-// answers.
-//
-// Use only a few different keys or names in your requests. The clients then conflict more often,
-// which reveals more bugs.
+// Generates the commands and queries that the simulated clients send to your state machine.
+// LogWitness (sim/workload/log_witness.h) checks the answers for you.
+// Use only a few different keys or names, so that the clients often access the same data. Such
+// conflicts reveal more bugs.
 struct SimpleWorkload {
   // Returns the bytes of a valid random command. The result must depend only on `random`. If you
   // need more random numbers, derive them with draw() (core/draw.h).

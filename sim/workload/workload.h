@@ -82,12 +82,13 @@ class Workload {
   // Chooses the command that the simulator sends at the end of the run, to test whether the nodes
   // can still commit entries. Stores it in `operation`.
   virtual void choose_probe(ClientOperation& operation) const = 0;
-  // Returns the bytes that the client sends for `operation`: a query if operation.get() is true,
-  // and otherwise a command. A command may include `id`, so that the workload can recognise it in
-  // the log.
+  // Encodes `operation` as the bytes that the client sends: a query if operation.get() is true, and
+  // otherwise a command. You may embed `id` in a command, to recognise that command in the Raft log
+  // later.
   virtual std::string request(const OperationId& id, const ClientOperation& operation) const = 0;
-  // Returns a command that an attacker sends in the client's name during `operation`. Choose one
-  // that changes the state, so that judge() sees wrong answers if a buggy node executes it.
+  // Returns a command that a simulated attacker sends while pretending to be the client of
+  // `operation`. The nodes must reject it. Choose a command that changes the state, so that the
+  // test notices if a buggy node executes it.
   virtual std::string forged_command(const ClientOperation& operation) const = 0;
 
   // ---- Judging the answers

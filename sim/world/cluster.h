@@ -36,18 +36,19 @@ class Cluster {
   // Called each time that the host's node has run, to check that the node has broken no rule.
   virtual void after_step(Host& host) = 0;
 
-  // ---- Changes of the members. The simulator treats them as faults (CHANGE_MEMBERS or NEW_DISK).
+  // ---- Membership changes. Two kinds of injected fault cause them: CHANGE_MEMBERS picks a new set
+  // of voters, and NEW_DISK replaces a node with a new, empty one.
 
-  // Returns the list of members that `leader` should switch to next, or nullopt if the change is
-  // complete. `targets` are the hosts that should become voters. Called repeatedly while `fault`
-  // lasts.
+  // Returns the list of members that `leader` should switch to next, or nullopt if the membership
+  // change is complete. A change takes several steps, so this is called repeatedly. `fault`
+  // describes the change, and `targets` are the hosts that should become voters.
   virtual std::optional<std::vector<Member>> next_members(
       const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const = 0;
   // Returns true if `host` must get an empty disk before `leader` can add it to the group. For
   // example, a system may require a removed node to discard its old data before it rejoins.
   virtual bool needs_new_disk(const Host& /*leader*/, const Host& /*host*/) const { return false; }
-  // Returns those of the `running` hosts whose nodes can never rejoin the group, because all
-  // members that they know were replaced in their absence.
+  // A node can never rejoin the group if all the members that it knows were replaced while it was
+  // away. Returns the hosts in `running` that are in this situation.
   virtual std::vector<uint32_t> left_behind(const std::vector<uint32_t>& /*running*/) const {
     return {};
   }

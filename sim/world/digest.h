@@ -41,8 +41,9 @@ class Digest {
 
   // Call this after adding all values of an event. `event` is the event's number, counted from 1.
   void end_event(uint64_t event) {
-    // Mix the bits well. The sample that is saved below keeps only the low 16 bits of `value_`, and
-    // a change in any bit of `state_` should show up in the sample.
+    // `state_` is the running hash of all events. To find where two runs begin to differ, we save
+    // just 16 bits of it per event. Scramble it first, so that a difference in any of its 64 bits
+    // is likely to show up in those 16.
     value_ = draw(state_, event);
     // Save samples of the hash, which show where two runs begin to differ.
     if (event % kCheckpointInterval == 0) checkpoints_.push_back(value_);

@@ -49,17 +49,18 @@ inline uint64_t draw_key(int64_t steady_ms, VirtualTime now, uint64_t ordinal) {
 enum class EventKind : uint8_t {
   // A host starts its node. `who` is the host.
   kStart = 1,
-  // A message arrives at a host. `who` is the host. `a` is the number under which SimNetwork stores
-  // the message.
+  // A message arrives at a host. Event::who is the receiving host, and Event::a is the id of the
+  // message.
   kDeliver,
-  // A node's timer expires. `who` is the node's host. `a` is a serial number, which lets the host
-  // ignore all timer events except the newest.
+  // A node's timer expires. Event::who is the node's host, and Event::a is the timer's serial
+  // number. The host ignores the event if a newer timer has replaced this one.
   kTimer,
-  // A node wakes up to handle its waiting input. `who` is the host. `a` is how often the host had
-  // started its node when the event was scheduled. If the node has restarted since then, the event
-  // is ignored.
+  // A node wakes up to handle its waiting input. Event::who is the node's host. Event::a is the
+  // number of times that the node has been started, so that the host can ignore a wake-up from
+  // before a restart.
   kWake,
-  // A disk call completes. `who` is the host. `a` is the id of the call in SimDisk.
+  // A disk call, such as a write or a sync, completes. Event::who is the host that made the call,
+  // and Event::a is the id of the call.
   kDisk,
   // A message arrives at a client. The field `who` is the client. The field `a` is the id of the
   // message in SimNetwork.
@@ -67,22 +68,24 @@ enum class EventKind : uint8_t {
   // A client notices that its connection to a node is broken. `who` is the client. `a` is the id of
   // the node.
   kClientBroken,
-  // The client `who` begins its next operation. A client can have several simulated threads, called
-  // lanes, and `a` says which of them runs the operation.
+  // A client begins its next operation. Event::who is the client, and Event::a says which of the
+  // client's simulated threads runs the operation.
   kClientOperation,
-  // A client's timer expires. `who` is the client. `a` is the timer's serial number. The client
-  // ignores the event if it has set a newer timer since then.
+  // A client's timer expires. Event::who is the client, and Event::a is the timer's serial number.
+  // The client ignores the event if a newer timer has replaced this one.
   kClientTimer,
   // A fault begins. The event's field `a` is the fault's position in the run's list of faults (the
   // plan).
   kFault,
-  // A fault that acts repeatedly does its next step. For example, a fault of kind FLAP cuts its
-  // links, or restores them if they are cut. `a` is the fault's position in the plan.
+  // Some faults act at regular intervals. For example, a flapping network link is cut, restored,
+  // cut again, and so on. This event triggers one such step. Its field Event::a identifies the
+  // fault, as an index into the run's list of faults.
   kFaultStep,
   // A fault ends. `a` is the fault's position in the plan.
   kFaultEnd,
-  // A time limit is reached: either the end of the phase that injects faults, or a later deadline
-  // by which the nodes must make progress. `who` and `a` are unused.
+  // A run has two phases: first the simulator injects faults, and then the nodes must recover. In
+  // the first phase, this event means that it is time to stop the faults. In the second, it means
+  // that it is time to check the nodes' progress. The event carries no data.
   kPhase,
   // A client that runs in the same process as a node begins its next read (see LocalReads). `who`
   // is the node's host. The field `a` is unused.
@@ -168,9 +171,8 @@ class EventQueue {
   uint64_t pushed_ = 0;
   bool remembers_ = false;
   uint64_t current_ = 0;
-  // Records which event caused which. There is one element for each push(), in the order of the
-  // calls. It holds the number of the event that was being handled then (see set_current()). Empty
-  // unless remember_origins() was called.
+  // For each pushed event, the number of the earlier event that caused it. The elements are in push
+  // order. Empty unless remember_origins() was called.
   std::vector<uint64_t> origins_;
   // Most events are due soon after they are pushed. They are kept in this small array, which is
   // faster than a heap. The first `soon_count_` elements are in use, sorted from the latest time to

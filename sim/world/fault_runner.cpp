@@ -279,8 +279,8 @@ void FaultRunner::begin_messages(size_t position) {
   env_.network.strike(std::move(strike));
 }
 
-// Writes a trace line for each message that a MESSAGES fault has lost, delayed or duplicated since
-// the last call. If this was the fault's first effect, also updates the statistics.
+// Writes a trace line for each message that a fault has dropped, delayed or duplicated since the
+// last call. Also counts each such fault, once, in the statistics of faults that had an effect.
 void FaultRunner::tell_struck_messages() {
   for (const SimNetwork::Struck& struck : env_.network.take_struck()) {
     const Fault& fault = env_.plan[struck.id];
@@ -413,7 +413,8 @@ bool FaultRunner::transfer(const Fault& fault, const Host& to) {
   const Host* leads = leader_of(env_.hosts);
   if (leads == nullptr || leads->state() != Host::State::kUp) return false;
   NodeId successor = to.id();
-  // If the fault's target is the role LEADER, ignore `to` and let the leader choose.
+  // The fault may leave the choice of the next leader to the current leader. In that case, ignore
+  // the successor that the caller passed in.
   if (lets_leader_choose(fault)) {
     // If the simulated system cannot choose a successor itself, take the node with the next number.
     const Host& next = *env_.hosts[(leads->number() + 1) % env_.hosts.size()];
@@ -486,8 +487,8 @@ void FaultRunner::release_host(const Fault& fault, Host& host) {
   host.resume();
 }
 
-// Returns true if the fault at this position of the plan is active, and has the host `number` among
-// its targets.
+// Returns true if the given fault is active and targets the given host. `position` is the fault's
+// index in the list of faults, and `number` is the host's index.
 bool FaultRunner::acts_on(size_t position, uint32_t number) const {
   const Ongoing& ongoing = ongoing_[position];
   return ongoing.begun && !ongoing.ended && contains(ongoing.targets, number);
@@ -496,13 +497,13 @@ bool FaultRunner::acts_on(size_t position, uint32_t number) const {
 // Returns true if the host `number` must stay down because of the fault env_.plan[position].
 bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   const Fault& fault = env_.plan[position];
-  // Two kinds of faults do not keep a node down after taking effect. After a fault with an ordinal
-  // ("crash at the third sync"), the node restarts at once. A MESSAGES fault only disturbs
-  // messages.
+  // A fault that has stopped a node normally keeps it down until the fault ends. This flag marks
+  // two exceptions:
+  // - The fault has an ordinal, as in "crash at the third sync". The node then restarts at once.
+  // - The fault only disturbs messages, so it never stops a node.
   const bool ends_by_itself = fault.has_ordinal() || fault.kind() == MESSAGES;
-  // Some faults take the node down as soon as they begin. Others wait for a disk call, such as a
-  // sync, then stop the node and set `hit`. Unless `ends_by_itself`, the node stays down until the
-  // fault ends.
+  // A fault can keep a node down in two ways. Either it stops the node as soon as it begins, or it
+  // stops the node later, at a disk call such as a sync. `hit` says that this call has happened.
   const bool down = takes_down(fault) || (ongoing_[position].hit && !ends_by_itself);
   return down && acts_on(position, number);
 }
@@ -577,8 +578,8 @@ void FaultRunner::after_node_end(Host& host, Host::End end) {
     count_fired(position);
     if (fault.has_ordinal()) env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
-  // Restart a node that has stopped by itself, for example after a failed sync. The end of the
-  // fault normally does this, but the fault may be over already.
+  // The node has stopped by itself, for example because a fault made a sync fail. Schedule a
+  // restart. If that fault is already over, nothing else would restart the node.
   if (end == Host::End::kStopped) {
     // This event does nothing if an active fault still keeps the node down.
     env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());

@@ -106,17 +106,17 @@ class FaultRunner {
     // For a fault that repeats its action every Fault::period_ms: how often it has acted so far.
     uint64_t step_count = 0;
     VirtualTime begun_at{};
-    // True once the fault has affected a disk call or a message, for example by dropping the
-    // message. Used only for faults that have no effect until a matching call or message comes
-    // along.
+    // A fault such as "fail the next sync" or "drop the next vote request" does nothing until that
+    // sync or message occurs. This flag is set when it does. For faults that act at once, the flag
+    // stays false.
     bool hit = false;
     // The kind of trace event that triggers the fault, or nullopt if the fault has another trigger.
     std::optional<NoteKind> note;
-    // How many more trace events of the awaited kind (the field `note`) must occur before the fault
-    // begins.
+    // If the fault is triggered by a trace event, such as "became leader": how many more times that
+    // event must occur before the fault begins.
     uint64_t notes_left = 0;
-    // The host on which the fault's start condition came true, if any, such as the winner of an
-    // awaited election. A scenario refers to this host as the target SUBJECT.
+    // The host that triggered the fault, if any. For example, if the fault begins when a leader is
+    // elected, this is the new leader. Scenario files call this host SUBJECT.
     std::optional<uint32_t> subject;
     // The hosts that the fault acts on. Set when the fault begins.
     std::vector<uint32_t> targets;

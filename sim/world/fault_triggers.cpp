@@ -64,7 +64,8 @@ void FaultRunner::check_conditions() {
     if (trigger.has_deadline_ms() && env_.queue.now() > VirtualTime(ms(trigger.deadline_ms()))) {
       give_up(position, "not by its deadline");
     } else if (holds(position)) {
-      // The condition is true now, so queue the fault to begin.
+      // The fault's start condition is now met. Stop checking it, and add the fault to the list of
+      // faults to start.
       disarm(position);
       due_.push_back(position);
     }

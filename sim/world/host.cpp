@@ -133,8 +133,8 @@ bool Host::on_disk(uint64_t operation) {
   return request_wake();
 }
 
-// Lets the node handle newly arrived input, now or a little later. Returns true if the node ran at
-// once and has not stopped or crashed.
+// Wakes the node to handle new input, either at once or after a short random delay. Returns true
+// only if the node ran during this call and is still alive.
 bool Host::request_wake() {
   if (crashing_ || !has_node()) return end_callback();
   const int64_t grouping_us = env_.params.raft().grouping_us();
@@ -165,7 +165,8 @@ bool Host::end_callback() {
       // The simulator has cut the power during a disk call. Unsynced writes may be lost.
       crash();
     } else {
-      // The node has stopped by itself. Only its process ends, so unsynced writes are kept.
+      // The node has stopped by itself, so clean up its process. The host still has power, so
+      // unsynced writes survive in the page cache.
       kill();
     }
     return false;
@@ -201,8 +202,9 @@ void Host::rearm() {
   // first avoids the slow division in first_at_or_after().
   if (timer_at_ != VirtualTime::max() && local(timer_at_) < deadline_) return;
   const VirtualTime at = std::max(first_at_or_after(deadline_), env_.queue.now());
-  // Keep an earlier event: when it fires, on_timer() schedules the next one. Nodes postpone their
-  // deadlines so often that a new event for each change would fill the queue.
+  // Nodes postpone their deadlines all the time, and a new timer event for each change would flood
+  // the queue. So if a deadline moves from 100 ms to 150 ms, keep the event at 100 ms. When it
+  // fires, on_timer() sees that it is too early, and schedules an event at 150 ms.
   if (at >= timer_at_) return;
   timer_at_ = at;
   env_.queue.push(at, EventKind::kTimer, number_, ++timer_generation_);

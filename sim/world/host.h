@@ -111,12 +111,14 @@ class Host : public tally::Clock, private SimDiskHost {
   // Stores a copy of the disk's current content. The simulated fault OLD_COPY later replaces the
   // content of the disk with this copy, as if somebody had restored an old backup.
   void copy_disk() { copy_ = disk_.copy(); }
-  // Returns true if the disk was damaged and the node has not recovered yet. To recover, the node
-  // must restart and finish any repair of its log. After a lost write, its log must regain its
-  // old length. After a disk replacement, the node must become a voter again.
+  // Returns true if the disk was damaged and the node has not recovered yet. A node has recovered
+  // when all of these hold:
+  // - It has restarted and finished any repair of its log.
+  // - If a write was lost, the log is back to its old length.
+  // - If the disk was replaced, the node is a voter again.
   bool is_damaged() const { return damage_shows_at_ != 0; }
-  // Returns true if this host has got a new, empty disk (the fault NEW_DISK), and its node is not a
-  // voter again yet. Such a node does not count towards a quorum.
+  // Returns true if this host's disk was replaced by an empty one, and its node is still waiting to
+  // become a voter. Until then, the node does not count towards a quorum.
   virtual bool is_replaced() const { return false; }
   // Returns this host's node in `members`, or null if it is not a member. An override may compare
   // more than the id: in Tally, a node with a replaced disk is a different member.
@@ -130,23 +132,20 @@ class Host : public tally::Clock, private SimDiskHost {
     // One flag for each DiskPoint. For example, if the flag for kBeforeSync is set, the host
     // crashes just before its next sync.
     std::array<bool, 4> next{};
-    // Crashes that are planned in advance, such as "just before the host's third sync in the run".
-    // For this example, the set at the index DiskPoint::kBeforeSync contains the number 3.
+    // For each kind of crash point, the occurrences at which the host crashes. For example, if
+    // ordinals[kBeforeSync] is {3}, the host crashes just before its third sync of the run.
     std::array<std::set<uint64_t>, 4> ordinals;
   };
   void set_crash_points(CrashPoints&& points) { crash_points_ = std::move(points); }
-  // Returns how many writes or syncs this host has begun or completed, depending on `point`. For
-  // example, point_count(kBeforeSync) is the number of syncs that it has begun. The count covers
-  // the whole run, across restarts.
+  // Returns how many times this host has reached `point`, such as "just before a sync". The count
+  // covers the whole run, and is not reset by a restart.
   uint64_t point_count(DiskPoint point) const { return point_counts_[static_cast<size_t>(point)]; }
-  // The simulator can crash a host just before or after a disk write or sync. Returns at which of
-  // these four moments it last did so.
-  // REQUIRES: this host has had such a crash.
+  // Returns where this host last crashed during a disk call, for example "just before a sync".
+  // REQUIRES: the host has crashed during a disk call at least once.
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
-  // The following functions pass an event to the node. They return true if the node has handled it
-  // at once, without crashing or stopping. last_notes() then says what the node did. The node may
-  // instead handle the event later, together with others.
+  // Each function below passes an event to the node. It returns true only if the node ran during
+  // the call and is still alive. In that case, last_notes() says what the node did.
 
   bool on_deliver(Packet&& packet);
   bool on_timer(uint64_t generation);
@@ -180,8 +179,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // The id of the node that runs on this host. Hosts are numbered from 0, and nodes from 1.
   NodeId id() const { return NodeId(number_ + 1); }
   State state() const { return state_; }
-  // Returns true if this host has a node that has started, and has not crashed or stopped since.
-  // The node need not be running: it still exists after pause() or freeze().
+  // Returns true if the node's process is alive, even if the simulator has suspended it. Returns
+  // false before the node's first start, and after it has crashed or exited.
   virtual bool has_node() const = 0;
   const SimDisk& disk() const { return disk_; }
   // How many times a node was started on this host.
@@ -220,8 +219,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Returns what the node reported when it last ran, such as "became leader". These reports appear
   // in the trace.
   virtual const std::vector<Note>& last_notes() const = 0;
-  // Describes for the trace what the node did when it last ran. The text need not repeat `causes`
-  // (why the node ran), which is printed on the same line.
+  // Returns a description of what the node did when it last ran, such as "became leader". `causes`
+  // says why the node ran. The trace prints both, so the description need not repeat `causes`.
   virtual std::string step_text(const std::string& causes) const = 0;
 
   // Returns the current time on this host's own clock, which may be wrong.
@@ -286,16 +285,17 @@ class Host : public tally::Clock, private SimDiskHost {
   Duration clock_offset_;
   State state_ = State::kDown;
   uint64_t start_count_ = 0;
-  // The seed for disk delays, the effects of crashes, election timeouts and wake-up delays. It can
-  // change during a run, so fixed values such as a data directory's id use HostEnv::seed instead.
+  // The seed for this host's random behaviour, such as disk delays and election timeouts.
+  // set_seed() can replace it in the middle of a run. So values that must never change, such as a
+  // data directory's id, use HostEnv::seed instead.
   uint64_t seed_;
 
   // The time at which the node's timer should expire, on this host's own clock.
   Time deadline_ = kNever;
   // The virtual time of the scheduled timer event, or VirtualTime::max() if none is scheduled.
   VirtualTime timer_at_ = VirtualTime::max();
-  // The serial number of the newest timer event, which is the only valid one. Moving the timer to
-  // an earlier time leaves the old event in the queue.
+  // The serial number of the newest timer event. Resetting the timer can leave old events in the
+  // queue, so the host ignores any timer event with a different number.
   uint64_t timer_generation_ = 0;
   // True if a wake-up of the node (an event of kind kWake) is already scheduled. New input then
   // needs no further wake-up, because the node handles all waiting input at once.
@@ -310,9 +310,9 @@ class Host : public tally::Clock, private SimDiskHost {
   CrashPoints crash_points_;
   std::array<uint64_t, 4> point_counts_{};
   std::optional<DiskPoint> last_crash_point_;
-  // True while a simulated crash is not complete yet. If the host crashes during a disk call, the
-  // node's function that made the call is still on the stack. The node can be destroyed only after
-  // this function has returned.
+  // The simulator can crash the host in the middle of a disk call. It cannot destroy the node right
+  // then, because the node's code is still on the call stack. So it sets this flag, and destroys
+  // the node once that code has returned.
   bool crashing_ = false;
   End end_ = End::kNone;
 };

@@ -84,9 +84,9 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  // Test whether the undamaged nodes can elect a leader. are_quorum() demands a majority in every
-  // node's list of members, even an outdated list. That can be too strict, so also try are_able(),
-  // which looks for one candidate that could win.
+  // Can the undamaged nodes elect a leader? are_quorum() says yes if every node sees them as a
+  // majority of the group. But a node that has missed a membership change may wrongly disagree. So
+  // also ask are_able(), which says yes if some candidate could get enough votes.
   if (env_.oracles.are_quorum(whole) || are_able()) {
     // A node that has lost its term and vote can be repaired only with the help of all other nodes.
     // `all` says whether that help is available: every node takes part, and all but one are
@@ -117,7 +117,8 @@ void LivenessPhase::set_goal(Goal goal) {
   if (goal == Goal::kServe) ask_for_increment();
   deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
   if (goal == Goal::kStay) {
-    // All faults are over and the nodes are equal, so there is no reason for another election.
+    // The faults are over, and all nodes have the same log and state. So from now on, the current
+    // leader is expected to stay in office.
     if (!equal_since_) equal_since_ = env_.queue.now();
     const Host* leads = leader();
     leader_ = leads->id();
@@ -132,7 +133,8 @@ void LivenessPhase::set_goal(Goal goal) {
 // can be noticed.
 void LivenessPhase::wait_for_work() {
   env_.queue.push(deadline_, EventKind::kPhase, 0);
-  // Entries that are appended from now on will not count as progress (see work_done()).
+  // Find the highest log index on any node. Only entries up to this index will count as progress,
+  // because clients' retries add new entries even when the cluster is stuck.
   work_end_ = LogIndex(0);
   for (const uint32_t number : healed_) {
     const Host& host = *env_.hosts[number];
@@ -174,8 +176,9 @@ void LivenessPhase::ask_for_increment() {
 }
 
 void LivenessPhase::see_note(const Host& host, const Note& note) {
-  // Once the faults have ended, a change of leader normally fails the run. But a request to take
-  // over that arrives within one election timeout may still stem from a fault. So allow one change.
+  // After the faults have ended, the simulator checks that the leader stays in office. But a
+  // leadership transfer that a fault started may still be under way. If its message arrives within
+  // one election timeout of the end of the faults, tolerate one change of leader.
   if (note.kind == NoteKind::transfer_received && env_.queue.now() < begun_at_ + timeout_max()) {
     is_old_transfer_ = true;
   }
@@ -193,8 +196,9 @@ uint64_t LivenessPhase::work_done() const {
     done += pieces_[number];
     if (!env_.hosts[number]->has_node()) continue;
     const NodeStatus node = env_.hosts[number]->status();
-    // Ignore entries after work_end_. Each retry of a client appends an entry, so even a stuck
-    // cluster would otherwise seem to make progress.
+    // Count only the entries that existed when we began to wait for progress (up to `work_end_`).
+    // Clients' retries keep adding new entries, which would make even a stuck cluster seem to make
+    // progress.
     done += std::min(node.durable_index, work_end_).value() +
             std::min(node.commit_index, work_end_).value() +
             std::min(node.applied_index, work_end_).value();
@@ -212,7 +216,9 @@ void LivenessPhase::after_event() {
   deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
 }
 
-// Returns the host of the leader with the highest term, or null if no healed node leads.
+// After the faults, the simulator restores and reconnects some of the nodes (the "healed" nodes).
+// Returns the host of the leader among them, or null if none of them leads. If several believe that
+// they lead, picks the one with the highest term.
 const Host* LivenessPhase::leader() const {
   const Host* found = nullptr;
   // Skip the frozen hosts. Their status is out of date, and may still say "leader".
@@ -294,8 +300,9 @@ bool LivenessPhase::has_backlog() const {
   return status.commit_index > work_end_ && status.commit_index < status.last_index;
 }
 
-// Stops demanding progress from nodes that can never rejoin the group, because they were down while
-// all members that they know were replaced. Returns false if there are no such nodes.
+// Stops expecting progress from nodes that can never rejoin the group. This happens when a node was
+// down for so long that it knows none of the current members. Returns true if there was such a
+// node.
 bool LivenessPhase::give_up_on_left_behind() {
   const std::vector<uint32_t> left_behind = env_.cluster.left_behind(healed_);
   if (left_behind.empty()) return false;

@@ -52,30 +52,34 @@ class LivenessPhase {
   };
   explicit LivenessPhase(const Env& env);
 
-  // Begins the phase. Restarts or resumes the nodes whose ids are in `healed`, if necessary. These
-  // nodes must then make progress.
+  // Begins the last phase of the run, which checks that the cluster recovers from the faults.
+  // `healed` lists the ids of the nodes that must recover. They are restarted or resumed if
+  // necessary.
   // REQUIRES: FaultRunner::stop() and SimNetwork::heal() were called.
   void begin(const std::vector<int64_t>& healed);
-  // Call this for each event that a node reports during this phase.
+  // Once the faults have ended, call this for each event that a node reports, such as "received a
+  // piece of a snapshot".
   void see_note(const Host& host, const Note& note);
-  // Call this after each event once the faults have ended. If the nodes have reached their current
-  // goal, such as committing a command, sets the next goal. If they have only got closer, extends
-  // their deadline.
+  // After the faults, the nodes must reach a series of goals, such as committing a command, each by
+  // a deadline. Call this after every event during that time. If the current goal is reached, it
+  // sets the next one. Otherwise, it extends the deadline if the nodes have made progress.
   void after_event();
-  // Call this for each kPhase event, which marks the deadline of a goal. Decides whether the nodes
-  // have passed, have failed, or get more time.
+  // After the faults, the nodes must complete several tasks, such as committing a command, each by
+  // a deadline. This class schedules an event of kind kPhase for each deadline. Call this function
+  // when that event fires. It decides whether the nodes have passed, have failed, or get more time.
   void on_deadline();
 
-  // Returns true if this last phase of the run has ended. Either the nodes have shown that they
-  // work again, or they cannot show it because no leader can be elected (see is_excused()).
+  // Returns true once the simulator has finished checking that the nodes recover from the faults.
+  // Either they have recovered, or the check was abandoned because no leader can be elected (see
+  // is_excused()).
   bool is_over() const { return goal_ == Goal::kNone; }
   // Returns true if the nodes made no progress, but are not to blame for it: no leader could have
   // been elected, for example because too many nodes were damaged. The run does not fail in this
   // case.
   bool is_excused() const { return excused_; }
-  // Returns the host whose node has applied the most log entries. Only the hosts that take part in
-  // this phase are considered. The clients' answers are checked against this node's final state,
-  // because the other nodes may lag behind.
+  // Returns the host that has applied the most log entries, among the hosts that were brought back
+  // after the faults. The others may lag behind, so the clients' answers are checked against this
+  // host's final state.
   const Host& most_applied() const;
 
  private:
@@ -104,32 +108,32 @@ class LivenessPhase {
   // True if the nodes were already given extra time to make progress, because the leader had a
   // backlog of requests (see has_backlog()). This is allowed only once.
   bool has_waited_for_backlog_ = false;
-  // Once the faults have ended, a change of leader normally fails the run. If this is true, one
-  // change is allowed: a node has received a request to take over that may date from the time of
-  // the faults.
+  // After the faults have ended, the simulator checks that the leader stays in office. But a fault
+  // may have started a leadership transfer at the last moment. This flag is set if a node is told
+  // to take over shortly after the faults end. It excuses one change of leader.
   bool is_old_transfer_ = false;
   VirtualTime begun_at_{};
   // The hosts that the simulator has reconnected and restarted for this last phase of the run. They
   // must now make progress. The list holds host numbers (counted from 0), in ascending order.
   std::vector<uint32_t> healed_;
-  // The time of the next check:
-  // - Usually, the nodes must make progress by this time. Whenever they do, it is moved later.
-  // - If the goal is kStay, the current leader must remain the leader until this time.
+  // The deadline for the nodes' current task. For most tasks, such as committing a command, the
+  // deadline is extended whenever the nodes make progress. The last task (kStay) is to keep the
+  // same leader until the deadline, so there it is not extended.
   VirtualTime deadline_{};
-  // The highest log index on any participating node when the simulator began to wait for progress.
-  // Later entries do not count as progress, because clients' retries add entries even to a stuck
-  // cluster.
+  // Clients keep retrying, and each retry adds a log entry, so even a stuck cluster's logs keep
+  // growing. The simulator therefore measures progress only on the entries that already existed
+  // when it began to wait. This is the index of the last of these entries.
   LogIndex work_end_;
   // The highest value that work_done() has returned during the current wait. That function counts
   // stored, committed and applied entries, and received snapshot pieces. So a higher value means
   // that the nodes have made progress.
   uint64_t work_done_ = 0;
-  // For each host: how far its node has got in receiving a snapshot, such as 3 after the third
-  // piece. A node that receives further pieces is catching up, so it gets more time.
+  // For each host, the highest-numbered snapshot piece that it has received. Receiving further
+  // pieces counts as progress, so that a long snapshot transfer does not fail the run.
   std::vector<uint64_t> pieces_;
-  // The leader, its term and its priority, as recorded when the goal kStay was set. No faults
-  // happen in this phase, so the same node must keep leading in the same term, unless a voter has a
-  // higher priority.
+  // The leader at the time when the nodes had recovered from the faults, with its term and
+  // priority. The simulator later checks that this node still leads in the same term, unless a
+  // voter has a higher priority.
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;

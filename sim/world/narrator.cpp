@@ -230,16 +230,18 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   }
   const auto* response = std::get_if<ClientResponse>(&packet.message);
   if (response == nullptr || response->outcome != Outcome::kOk) return;
-  // The answer gets no line of its own. It joins the next line that step() writes for this node.
+  // Each time a node runs, the trace gets one line of the form "causes -> effects". Sending this
+  // answer is one of the effects. So add it to the text that is being collected for the sender's
+  // line, which step() prints later.
   Pending& node = pending(packet.from.value() - 1);
   const std::string request = request_of(packet);
   std::string text = fmt::format("answers {}: {}", to, value_in(*response, workload_));
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
-  // Record whether the node has answered a read from its own data. A node that only passes on the
-  // leader's answer has just received that answer, so its list of inputs (`causes`) contains a text
-  // like "to get c0".
+  // Record whether the node has answered a read from its own data, rather than passing on the
+  // leader's answer. It has passed the answer on if its inputs (`causes`) include an answer to the
+  // same request.
   node.read |=
       request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
 }

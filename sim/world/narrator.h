@@ -26,10 +26,12 @@ using TraceReader =
     std::function<void(VirtualTime at, std::string_view who, std::string_view text)>;
 // Formats a time in nanoseconds as milliseconds, such as "502.528".
 std::string ms_text(int64_t ns);
-// Returns a line of a trace as people see it: the time, `who` and `text`, each in its own column.
+// Formats one line of the trace in three columns: the time, who the line is about (such as "n1" or
+// "client 0"), and what happened.
 std::string trace_line(VirtualTime at, std::string_view who, std::string_view text);
 
-// The narrator has no influence on the run. If no trace is wanted, it costs almost nothing.
+// Writes the trace: a readable account of what happens in a simulated run. The narrator only
+// observes, and never affects the run. When tracing is off, it costs almost nothing.
 class Narrator {
  public:
   // Creates a narrator that passes each line of the trace to `reader` and records it in `story`.
@@ -43,9 +45,10 @@ class Narrator {
     return __builtin_expect(reader_ != nullptr || story_ != nullptr, false);  // sweeps have neither
   }
 
-  // The functions cause_message(), cause() and cause_wake() record why a host's node is about to
-  // run. If the node handles several inputs together, its line in the trace lists all their causes.
-  // REQUIRES: tracing is enabled, that is, on() returns true.
+  // The trace shows what a node reacted to and what it did, in the form "cause -> effect". Use the
+  // next three functions to record the cause, such as "its timer went off", before you call the
+  // node. Causes that the node handles together share one line.
+  // REQUIRES: tracing is on (on() returns true).
 
   // Call this before the node handles a message. The trace will name the message as the reason why
   // the node ran. If the message is unusually late, pass its total time in the network as
@@ -54,16 +57,16 @@ class Narrator {
   // Tells the trace why the node's code is about to run. `text` describes the reason. If the node
   // has received a message, call cause_message() instead.
   void cause(const Host& host, std::string text);
-  // Call this when the node wakes up to handle its input. It records "wakes up" as the reason that
-  // the trace gives for running the node, unless a reason such as a received message is already
-  // recorded.
+  // A node's line in the trace has the form "cause -> effect". This function sets the cause to
+  // "wakes up", but only if no other cause has been recorded yet. Call it when the node wakes up to
+  // handle its input.
   void cause_wake(const Host& host);
   // The narrator collects a node's inputs, such as "a disk call completed", and prints them after
   // the node has run. Call this to discard them if the node went down before handling them.
   void forget_causes(const Host& host);
-  // Call this when the node has run. Writes the line "causes -> effects", which says why the node
-  // ran and what it did. If the node did nothing worth reporting, the line is written only if
-  // `always` is true.
+  // Writes a trace line that says which inputs the node has just handled and what it did in
+  // response. If the node did nothing worth reporting, the line is skipped, unless `always` is
+  // true.
   void step(VirtualTime at, const Host& host, bool always);
   // Writes the trace line for a failed CHECK, whose message is `why`. Call this instead of step(),
   // because the failure keeps the node from finishing its step.
@@ -79,8 +82,9 @@ class Narrator {
   // message in `story_`, from which reports about the run are made later.
   void message_ends(VirtualTime at, const Packet& packet, MessageType type, VirtualTime sent_at,
                     MessageFate fate);
-  // Call this when a message was lost at the moment of sending. `by_chance` is true unless the
-  // message was lost because a fault had cut the link from sender to receiver.
+  // Reports a message that was lost at the moment of sending. `by_chance` says why:
+  // - true: bad luck, for example the network dropped the message at random.
+  // - false: the simulator has cut the link, for example in a network partition.
   void lost(VirtualTime at, const Packet& packet, bool by_chance);
   // Call this when a message was lost on its way, because its link was cut or reset after the
   // message had been sent.
@@ -92,10 +96,10 @@ class Narrator {
   // unusually late answer, it is the time that the answer has spent in the network.
   void client_receives(VirtualTime at, const Packet& packet, Duration late_by);
 
-  // Writes one line about `who`, such as "fault" or "client 0", to the trace.
-  // - `noise` is true if the line reports a random message loss. `tallysim explain` then considers
-  //   the line a possible cause of a failure.
-  // - `notes` lists what a node has reported in this step, such as `became_leader`.
+  // Adds the line `text` to the trace. `who` is its subject, such as "client 0".
+  // - `noise`: true if the line reports a randomly lost message. `tallysim explain` treats such
+  //   losses as possible causes of a failure.
+  // - `notes`: the events that the node has just reported, such as `became_leader`.
   void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
             std::vector<NoteKind> notes = {});
 
@@ -105,11 +109,13 @@ class Narrator {
   // collects the text for that line. After the node has run, step() prints and clears the text.
   struct Pending {
     std::string causes;
-    // Text about what the node has sent, such as "answers client 0: 5" or "lost on the way to n2:
-    // ...". Only answers to requests and lost messages are listed.
+    // Describes the node's outgoing messages for the trace. Only two kinds of messages are
+    // mentioned:
+    // - Answers to requests, such as "answers client 0: 5".
+    // - Messages that the network has lost, such as "lost on the way to n2: heartbeat ...".
     std::string effects;
-    // True if `effects` mentions a message that the network has dropped at random. The simulator
-    // calls such losses "noise". A loss on a link that a fault has cut is not noise.
+    // True if this trace line reports a message that the network dropped at random. Messages that
+    // are lost because of a cut link do not count.
     bool noise = false;
     // True if the node has just answered a client's read from its own data, rather than passing on
     // the leader's answer. The trace line then ends with "from its state after entry N".

@@ -39,8 +39,8 @@ struct Violation {
   uint64_t event = 0;
   // The client operations that are involved in the violation, as positions in the history.
   std::vector<size_t> operations = {};
-  // The client requests that are involved in the violation. Runs with the counter state machine
-  // leave this empty, and give the same information in `operations`.
+  // The client requests that played a part in breaking the rule. Empty if the run tests the counter
+  // state machine, because such runs list their requests in the field `operations` instead.
   std::vector<InvolvedRequest> requests = {};
   // The index of the log entry that the violation is about, or 0 if it is not about a single entry.
   LogIndex entry = {};
@@ -52,8 +52,8 @@ struct MemberChanges {
   // The number of membership changes that reached the log of at least one node, but were then
   // overwritten by a new leader.
   uint64_t rolled_back = 0;
-  // The number of membership changes that were neither committed nor overwritten by a new leader.
-  // For example, only the leader had the change in its log, and it crashed and never came back.
+  // The number of membership changes that were still undecided at the end of the run: they were
+  // neither committed nor overwritten by a new leader.
   uint64_t abandoned = 0;
 };
 

@@ -12,8 +12,8 @@
 namespace tally::sim {
 namespace {
 
-// The kinds of random choices that a client makes. The value is hashed into the random number, so
-// that different kinds of choices are independent.
+// The kinds of random choices that a client makes. Each kind has its own id, so that it gets random
+// numbers that are independent of the other kinds.
 enum Aspect : uint64_t {
   // Some of the missing numbers are used by sim/workload/.
   kThink = 1,
@@ -125,8 +125,10 @@ void SimClients::schedule_next(uint32_t client, uint64_t lane_number) {
   queue_.push(queue_.now() + pause, EventKind::kClientOperation, client, lane_number);
 }
 
-// Sets `operation` to the operation with this id. It is chosen at random, or taken from the list of
-// operations that the run was given. The same id always gives the same operation.
+// Chooses the operation with this id, for example a read or an increment, and stores it in
+// `operation`. The choice is pseudo-random: it is computed from the run's seed and `id`, so it is
+// the same on every call. If the run was given a fixed list of operations, the operation is looked
+// up there instead.
 void SimClients::choose(const OperationId& id, ClientOperation& operation) const {
   if (!drawn_) {
     const Lane& lane = clients_[client_of_lane(id.lane)].lanes[(id.lane - 1) % kLanesPerClient];
@@ -241,8 +243,9 @@ Bytes SimClients::command_of(const Lane& lane) const {
 // REQUIRES: the operation is a command.
 Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   Client::Execute execute{command_of(lane)};
-  // The nodes normally recognise a repeated request by its sequence number. Use a random
-  // idempotency key instead if the nodes have no sessions, or if the operation asks for one.
+  // The nodes need a way to recognise a retry. Normally, the request carries a sequence number for
+  // that. If the nodes have no client sessions, or if this operation is meant to test keys, give it
+  // a random id (an idempotency key) instead.
   if (!has_sessions_ || lane.operation.manner() == ClientOperation::KEYED ||
       lane.operation.manner() == ClientOperation::ASKED) {
     const uint64_t key = bits(lane.id.lane, lane.id.sequence, kKey);
@@ -251,8 +254,8 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
     const bool is_harmless = lane.operation.has_add() && lane.operation.add() == 0;
     const Duration lifetime =
         is_harmless ? ms(params_.workload().attempt_timeout_ms()) : kKeyLifetimeMax;
-    // The nodes limit how many idempotency keys one IP address (an Origin) may use. To test this,
-    // odd-numbered clients use their number as their address. The others use 0, which has no limit.
+    // Give each odd-numbered client a fake IP address, to test the nodes' limit on idempotency keys
+    // per address. The other clients get the address 0, which is exempt from the limit.
     const uint32_t number = client_of_lane(lane.id.lane);
     lane.key = {{key, draw(key, 0)}, lifetime, Origin(number % 2 == 1 ? number : 0)};
     execute.identity = lane.key;
@@ -260,8 +263,9 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   // A REUSED operation makes a deliberate mistake: it sends a new command with the sequence number
   // of an earlier one.
   const ExecuteRequest& newest = client.newest;
-  // To misuse a sequence number on purpose, the client needs a command that differs from the one it
-  // last sent with that number. Sending the same command again would just be a correct retry.
+  // We want to test that the nodes reject a new command with an already used sequence number. For
+  // that, the command must differ from the one last sent with this number. Otherwise, it would just
+  // be a valid retry.
   const bool differs = !client.newest_reused && newest.command.view() != execute.command.view();
   if (lane.operation.manner() == ClientOperation::REUSED && newest.sequence != 0 && differs) {
     client.newest_reused = true;
@@ -286,7 +290,8 @@ void SimClients::guess_session(uint32_t number, const Lane& lane) {
 
 // Returns the secret for a new session, which keeps other clients from using that session.
 Bits128 SimClients::session_secret(const Lane& lane) const {
-  // Derive the secret from the id of the operation that opens the session.
+  // A session's secret works like a password. Compute it from the seed and the id of the operation
+  // that opens the session, so that it looks random but can be computed again later.
   const uint64_t secret = bits(lane.id.lane, lane.id.sequence, kSecret);
   return {secret, draw(secret, 0)};
 }
@@ -309,9 +314,9 @@ void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
   const Duration restart_max = ms(params_.workload().attempt_timeout_ms());
   const Duration drawn(static_cast<int64_t>(scale(bits(lane.id.lane, lane.id.sequence, kRestart),
                                                   static_cast<uint64_t>(2 * restart_max.count()))));
-  // Schedule the client's restart. `drawn - restart_max` is negative half of the time, which makes
-  // the restart instant. The client's requests from before and after the restart then arrive almost
-  // together, often at different nodes.
+  // Schedule the client's restart: immediately in half of the cases, otherwise after a random
+  // delay. After an immediate restart, the client's next request races with the one that it has
+  // just sent, often at a different node.
   queue_.push(queue_.now() + std::max(Duration(0), drawn - restart_max),
               EventKind::kClientOperation, number, lane_number);
 }
@@ -369,9 +374,9 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // Even a rejection proves that the test command was committed. We assume that the command is well
-  // formed, so only the state machine can reject it, and the state machine sees only committed
-  // commands.
+  // The prober only wants to know whether the nodes can commit a log entry, not whether its command
+  // succeeds. Assuming that the request is valid, the nodes commit it first, and only then accept
+  // or reject it. So either answer will do.
   const bool decided = response.outcome == Outcome::kOk || response.outcome == Outcome::kRejected;
   if (prober && decided) probe_done_ = true;
   // Save the session for check_expired(), because on_response() may reset it.
@@ -388,12 +393,12 @@ void SimClients::check_expired(SimClient& client, const SessionId& own_session, 
   const bool left = std::any_of(sends.begin(), sends.end(), [](const Client::Send& send) {
     return std::holds_alternative<CloseSessionRequest>(send.request.operation);
   });
-  // If the answer "session expired" has made the client give up `own_session`, check that this
-  // session has really expired. Skip the check if the client is closing the session itself
-  // (`left`).
+  // If the client has just dropped its session because a node said it had expired, check that the
+  // node was right. Skip the check if the client is closing the session anyway (`left`).
   if (!left && client.client->session() != own_session) oracles_.on_expired(own_session, index);
-  // A command that must survive a restart of the client uses a separate session. If such a command
-  // has ended with "session expired", check that its session has really expired.
+  // A simulated client can have two sessions: its normal one, which was checked above, and an extra
+  // one for testing client restarts. Now do the same check for the extra session: if a node said
+  // that it has expired, it must really have expired.
   for (const Client::Done& done : client.client->dones()) {
     if (done.reason != Reason::kExpired) continue;
     const SessionId& session = client.lanes[done.operation_id].numbered.session;
@@ -487,9 +492,9 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (!has_sessions_ && !probe_done_) {
-        // This client tests whether the nodes can commit again, and its command has not succeeded.
-        // Nodes that do not support sessions might execute a resent command twice, which would
-        // count as a bug. So send a new command, which is recorded as a separate operation.
+        // The test command did not get through, so try again with a new command. Do not resend the
+        // old one: nodes without sessions might execute it twice, and the simulator would report
+        // that as a bug.
         begin_probe();
       }
     }
@@ -521,9 +526,10 @@ Operation::Status SimClients::status_of(const Client::Done& done) {
   switch (done.outcome) {
     case Outcome::kOk: return Operation::Status::kOk;
     case Outcome::kRejected:
-      // The operation counts as rejected only if the state machine itself said no
-      // (Reason::kRefused). Otherwise, the command never reached the state machine, for example
-      // because the session had expired. That counts as failed.
+      // There are two kinds of rejection, and the simulator records them differently:
+      // - kRejected: the state machine saw the command and said no, for example because a counter
+      //   would exceed its limit.
+      // - kFailed: the command never got that far, for example because the session had expired.
       return done.reason == Reason::kRefused ? Operation::Status::kRejected
                                              : Operation::Status::kFailed;
     case Outcome::kUnknown: return Operation::Status::kUnknown;
@@ -548,9 +554,8 @@ void SimClients::record(Client::Done& done, Lane& lane) {
   // The client never sent a request for this operation. Count it as failed, but do not record it,
   // because it cannot have had any effect.
   if (!first_sent_at) return count(Operation::Status::kFailed);
-  // If the client has sent the command before, `done` reports only on a later retry or a question
-  // about the outcome. Then "not applied" or "expired" decides nothing, because the first request
-  // may still have been executed.
+  // If the client had already sent this command earlier, that first request may have been executed.
+  // So even if the latest request ended with "not applied" or "expired", the outcome is unknown.
   const bool undecided =
       sent_before && (done.outcome == Outcome::kNotApplied || done.reason == Reason::kExpired);
   count(work_.record(lane.id, lane.operation,

@@ -28,10 +28,10 @@ class Oracles;
 // The maximum number of operations that one client can have in flight. Each runs in its own lane,
 // which works like a thread of the client.
 inline constexpr uint64_t kLanesPerClient = 16;
-// Returns the client that owns the lane `number`. Client 0 owns the lanes 1 to 16, client 1 the
-// lanes 17 to 32, and so on.
-//
-// In the recorded history, an operation's `client` field holds such a lane number.
+// Each client has up to 16 simulated threads, called lanes. They are numbered across all clients: 1
+// to 16 belong to client 0, 17 to 32 to client 1, and so on. This function converts a lane number
+// to the client's number. Use it on the `client` field of a recorded operation, which really holds
+// a lane number.
 inline uint32_t client_of_lane(uint64_t number) {
   return static_cast<uint32_t>((number - 1) / kLanesPerClient);
 }
@@ -71,8 +71,8 @@ class SimClients {
   // Call this when a client has sent a request to a node that is down. After a short delay, the
   // client notices that its connection is broken.
   void on_refused(uint32_t client, NodeId node);
-  // Begins the next operation in one lane (simulated thread) of the client. If a restart of the
-  // client has interrupted the lane's previous operation, this function continues that one instead.
+  // Starts the next operation on one of the client's simulated threads, `lane`. If that thread
+  // still has an unfinished operation from before a client restart, resumes that operation instead.
   void on_operation(uint32_t client, uint64_t lane);
   // Call this when a client's timer event arrives. Returns true if it is time to wake the client,
   // in which case the caller must call on_timer().
@@ -108,8 +108,8 @@ class SimClients {
   // A lane works like a thread of a client: it executes one operation after the other. Lanes run in
   // parallel, so a client with three lanes can have three operations in flight.
   struct Lane {
-    // Identifies the operation that was begun last. The id is a pair of numbers: the number of this
-    // lane, and a count of the operations that the lane has begun.
+    // The id of the most recently started operation. It consists of the number of this lane (a
+    // simulated client thread) and a counter that goes up with each operation.
     OperationId id;
     // True while `operation` is in flight.
     bool open = false;
@@ -117,16 +117,17 @@ class SimClients {
     // The idempotency key of the current command: a random id by which the nodes recognise a
     // repeated request. Only some commands have one (see as_request()).
     Client::Execute::Keyed key;
-    // In some operations, the client restarts right after sending a command. It keeps the command's
-    // session and sequence number here, so that it can repeat the request afterwards. The sequence
-    // number is 0 until the command has been sent.
+    // The simulator sometimes restarts a client right after it has sent a command. To retry the
+    // command safely, the client needs the same session and sequence number as before, so they are
+    // saved here. A sequence number of 0 means that the command has not been sent yet.
     Client::Execute::Numbered numbered;
-    // The time at which the command was first sent. Set only if the client follows up with a retry
-    // or a question about the outcome. The operation counts as starting at this time, because the
-    // first request may have been executed.
+    // Suppose the client sends a command at 10 ms, and at 50 ms starts over: it resends the command
+    // or asks whether it was executed. The operation must be recorded as starting at 10 ms, because
+    // the first request may have been executed. This field keeps that earlier time. It is empty if
+    // the client does not start over.
     std::optional<Time> sent_before;
-    // The operations that this lane must execute, in order, if the run was given a fixed list.
-    // Empty if the operations are chosen at random.
+    // The operations that this simulated client thread must execute, in order. Empty if the run
+    // chooses its operations at random.
     std::vector<ClientOperation> given;
   };
   // The connection from a client to one node.
@@ -146,9 +147,9 @@ class SimClients {
     // can make a deliberate mistake: send a different command with the same sequence number
     // (ClientOperation::REUSED).
     ExecuteRequest newest;
-    // True if the client has already reused the sequence number of its newest request for a
-    // different command. The client makes this mistake on purpose (ClientOperation::REUSED), but at
-    // most once per sequence number.
+    // To test the nodes, the client sometimes breaks the rules and sends a new command with its
+    // previous sequence number (ClientOperation::REUSED). It does this at most once per sequence
+    // number. This flag is true if it has already done so for the latest number.
     bool newest_reused = false;
     // In some operations (ClientOperation::RESUMED), the client restarts while it waits for an
     // answer, and then continues in the same session. This is the session for those operations. Its
@@ -178,8 +179,8 @@ class SimClients {
   Bytes command_of(const Lane& lane) const;
   Client::Execute as_request(SimClient& client, Lane& lane);
   void guess_session(uint32_t client, const Lane& lane);
-  // Returns true if the lane is still opening a session, and has not sent its command yet. Only
-  // RESUMED operations have this extra step.
+  // Returns true if the current operation is still waiting for its session to open, and so has not
+  // sent its command yet. Only operations that test a client restart (RESUMED) have this step.
   static bool opens_session(const Lane& lane) {
     return lane.operation.manner() == ClientOperation::RESUMED && lane.numbered.sequence == 0;
   }

@@ -125,8 +125,9 @@ void SimDisk::add_name_change(DiskCall call, std::string_view name, std::string_
   name_changes_.push_back(std::move(change));
 }
 
-// Returns how many directory changes, such as renames, have completed but are not durable yet. A
-// sync that begins now covers only these changes.
+// Returns how many directory changes, such as renames, would become durable if the directory were
+// synced now. These are the unsynced changes that have completed. Changes that are still in
+// progress do not count.
 size_t SimDisk::completed_names() const {
   // Changes complete in order, so the completed ones are at the front.
   size_t count = 0;
@@ -182,8 +183,8 @@ DiskStatus SimDisk::read_file(uint32_t slot, uint64_t offset, size_t length,
 
 bool SimDisk::lock() {
   if (frozen_) return true;
-  // The new process will read the unsynced data and rely on it, so a power loss must not destroy
-  // it.
+  // Sync everything that the node's previous process left unsynced. The restarted node will read
+  // this data and rely on it, so it must survive a power loss.
   for (File& file : files_) {
     if (file.used) make_durable(file, file.ordinal);
   }
@@ -217,9 +218,9 @@ bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskSta
   if (frozen_) return false;
   host_.disk_point(is_sync(call) ? DiskPoint::kBeforeSync : DiskPoint::kBeforeWrite, name);
   if (frozen_) return false;
-  // Identify the call by its file (`key`) and a serial number, so that the simulator can decide
-  // whether it should fail. `slot` is kNone if the file is missing, or if the call acts on the
-  // directory, as a rename does.
+  // The simulator can make a specific call fail, such as the third call on a certain file. So work
+  // out which file this call is for (`key`), and which call on that file it is (`ordinal`). Calls
+  // on the directory or on a missing file (`slot` is kNone) share one counter.
   const uint64_t key = slot == kNone ? 0 : files_[slot].key;
   const uint64_t ordinal = slot == kNone ? directory_ordinal_++ : files_[slot].ordinal++;
   // The simulator may make the call fail. The caller finds the error in `status`.

@@ -113,12 +113,14 @@ enum class DiskAspect : uint8_t {
   // Chooses how long a disk call takes. Each call gets its own random number, computed from the
   // call's serial number. Each file numbers its calls separately, and so does the directory.
   kLatency,
-  // Chooses how many of the unsynced changes to one sector survive a crash. The random number is
-  // computed from the sector's number and the serial number of the file's oldest unsynced change.
+  // Used to pick how many unsynced writes to one sector survive a crash. For example, if a sector
+  // was written twice since the last sync, it keeps neither write, only the first, or both. The
+  // pick is made separately for each sector and each crash.
   kCrashSector,
   // The choice of a file's size after a crash.
   kCrashSize,
-  // The choice of how many unsynced directory changes, such as renames, survive a crash.
+  // Used to pick how many unsynced directory changes survive a crash. For example, if a file was
+  // created and then renamed, the crash keeps neither change, only the creation, or both.
   kCrashNames,
 };
 
@@ -137,11 +139,10 @@ class SimDiskHost {
   // - `key`: the number of the sector if the choice is about one, and otherwise 0.
   virtual uint64_t disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect,
                              uint64_t key) = 0;
-  // Gives the host a chance to crash at each DiskPoint of a disk call. To crash, the host calls
-  // SimDisk::freeze().
-  //
-  // `file` is the name of the affected file. It is empty for sync_directory(), and after create(),
-  // rename() or remove() has completed.
+  // Called just before and just after each write or sync, so that the host can simulate a crash at
+  // that moment by calling SimDisk::freeze().
+  // `file` names the affected file. It is empty for a directory sync, and in the call that follows
+  // a create, rename or remove.
   virtual void disk_point(DiskPoint point, std::string_view file) = 0;
   // Called after a successful sync, once for each write that the sync has made durable, in the
   // order of the writes. It is not called for unsynced writes that happen to survive a crash. Use
@@ -223,7 +224,8 @@ class SimDisk final : public Disk {
   // The next three functions damage durable data in a file whose name begins with `prefix`. Each
   // returns a description of the damage, or an empty string if there was nothing to damage.
 
-  // Flips one bit of the byte that `place` selects. Any value of `place` is valid (see spot()).
+  // Simulates bit rot by flipping one bit on the disk. The bit's position is computed from `place`,
+  // which can be any number: a value that is too large wraps around.
   std::string rot(uint64_t place, std::string_view prefix);
   // Simulates a write that went to the wrong sector: moves the data of one sector to another, and
   // leaves zeros behind. `place` selects both sectors.
@@ -281,8 +283,8 @@ class SimDisk final : public Disk {
 
   // A write or truncation that is not synced yet.
   struct Dirty {
-    // The serial number of this write or truncation among all disk calls on the file. A sync makes
-    // all changes below a certain serial number durable (see Op::covered).
+    // The serial number of this write or truncation. All disk calls on a file are numbered in
+    // order, so that a sync can tell which changes came before it.
     uint64_t ordinal = 0;
     uint64_t offset = 0;
     // How many bytes of the file this write or truncation changes, starting at `offset`.
@@ -308,9 +310,9 @@ class SimDisk final : public Disk {
     std::string name;
     // The durable content of the file, which survives a power loss.
     std::string media;
-    // The offset at which the newest durable write begins. Damage in that write would look exactly
-    // like a write that a crash has interrupted, so no node could detect it. Faults therefore
-    // damage only bytes before this offset.
+    // The offset at which the file's newest durable write starts. The simulator damages only bytes
+    // before this offset, because a node would mistake damage in the newest write for a write that
+    // a crash left unfinished.
     uint64_t newest_offset = 0;
     // The offset just after the last byte that was ever damaged, or 0 if the file was never
     // damaged.
@@ -319,8 +321,9 @@ class SimDisk final : public Disk {
     std::vector<uint64_t> spoiled;
     // The writes and truncations that are not synced yet, in the order in which they were made.
     std::vector<Dirty> dirty;
-    // The data of all unsynced writes, joined together in order. A truncation that cuts off 100
-    // bytes adds 100 zeros here, because those bytes must read as zeros if the file grows again.
+    // The bytes of all unsynced writes, one after the other. A truncation is stored as a write of
+    // zeros over the part that it cuts off, so that the old data does not reappear if the file
+    // grows again.
     std::string dirty_data;
     // The queue of calls in flight on this file: the positions of its first and last call in ops_.
     // The calls complete one after the other, in the order of the queue.
@@ -352,26 +355,27 @@ class SimDisk final : public Disk {
     // The file on which this disk call works, as a position in files_. kNone if the call works on
     // the directory.
     uint32_t file = kNone;
-    // The unfinished calls on each file form a linked list. So do the unfinished calls on the
-    // directory, and the unused elements of ops_. This is the position in ops_ of the next element
-    // in the same list.
+    // The index in ops_ of the next call in the same queue. Each file has a queue of unfinished
+    // calls, and so does the directory. In an unused element, this is the index of the next unused
+    // element.
     uint32_t next = kNone;
     DiskToken token = 0;
-    // The serial number of this call, from which its random latency is computed. Each file numbers
-    // its calls separately, and so does the directory.
+    // The serial number of this call, counted separately for each file and for the directory. It is
+    // used as a seed for the call's random latency.
     uint64_t ordinal = 0;
     // For a read: the buffer for the result, and the range to read.
     std::string* out = nullptr;
     uint64_t offset = 0;
     uint64_t length = 0;
-    // Used only if this call is a sync. The sync makes a write durable if the write's serial number
-    // (Dirty::ordinal) is less than this value.
+    // For a sync only: says which writes the sync makes durable. A file's writes are numbered in
+    // order, and the sync includes all those with a number below this value.
     uint64_t covered = 0;
   };
 
   static uint64_t hash_name(std::string_view name);
-  // Copies the overlap of two ranges of a file from `bytes` to `out`. `bytes` begins at the file
-  // offset `from`, and `out` covers [begin, end).
+  // `bytes` and `out` each hold a part of the same file: `bytes` starts at file offset `from`, and
+  // `out` runs from `begin` up to `end` (exclusive). Where the two parts overlap, this function
+  // copies from `bytes` to `out`.
   static void copy_shared(std::string_view bytes, uint64_t from, uint64_t begin, uint64_t end,
                           char* out);
   uint32_t find(std::string_view name) const;
@@ -434,8 +438,9 @@ class SimDisk final : public Disk {
   // The unsynced creations, renamings and removals of files, in order. Applying them to the durable
   // directory (media_names_) gives the directory that the node sees (names_).
   std::vector<NameChange> name_changes_;
-  // The serial number of name_changes_[0]. All changes of the directory share one numbering, which
-  // begins at 0. A change leaves name_changes_ when it becomes durable, so this number grows.
+  // Directory changes (creating, renaming or removing a file) are numbered 0, 1, 2 and so on. This
+  // is the number of the oldest one that is still waiting for a sync. For example, once changes 0
+  // to 4 are durable, it is 5.
   uint64_t names_ordinal_ = 0;
   // True if there may be a deleted file whose memory has not been freed yet. If false,
   // free_unreferenced_files() can skip its search.
@@ -453,8 +458,8 @@ class SimDisk final : public Disk {
   uint64_t directory_ordinal_ = 0;
   uint32_t first_directory_op_ = kNone;
   uint32_t last_directory_op_ = kNone;
-  // The sectors that a file's unsynced writes have changed, as pairs of a sector number and an
-  // index into File::dirty. settle() reuses this vector to avoid allocations.
+  // Scratch space for simulating a crash or a failed sync, kept as a member to avoid allocations.
+  // Each pair holds a sector number and the index of an unsynced write that changed this sector.
   std::vector<std::pair<uint64_t, uint32_t>> touched_;
   // For each unsynced write to a file: how many of its sectors survived the crash or failed sync.
   // settle() reuses this vector to avoid allocations.

@@ -23,8 +23,8 @@ void SimDisk::copy_shared(std::string_view bytes, uint64_t from, uint64_t begin,
               shared_end - shared_begin);
 }
 
-// Makes durable each unsynced write or truncation of the file whose serial number is below
-// `covered`.
+// Makes the file's unsynced writes and truncations durable, oldest first. Stops at the first one
+// whose serial number is `covered` or higher.
 void SimDisk::make_durable(File& file, uint64_t covered) {
   size_t count = 0;
   while (count < file.dirty.size() && file.dirty[count].ordinal < covered) {
@@ -41,8 +41,9 @@ void SimDisk::make_durable(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
-// Simulates a crash or a failed sync for each unsynced change whose serial number is below
-// `covered`. Random parts of these changes become durable, and the rest is discarded.
+// After a crash or a failed sync, a real disk may have stored some parts of the unsynced writes and
+// lost others. This function simulates that for `file`, and picks the surviving parts at random. It
+// leaves alone any write whose serial number is `covered` or higher.
 void SimDisk::settle(File& file, uint64_t covered) {
   touched_.clear();
   size_t count = 0;
@@ -51,9 +52,9 @@ void SimDisk::settle(File& file, uint64_t covered) {
   for (; count < file.dirty.size() && file.dirty[count].ordinal < covered; ++count) {
     const Dirty& dirty = file.dirty[count];
     resized = resized || dirty.size_after != file.media.size();
-    // Faults damage only bytes before `newest_offset`, because damage in a file's newest write
-    // looks like an interrupted write and goes undetected. This change may end up as the newest
-    // write, so keep faults away from it.
+    // If this write survives, it may be the file's newest one. The simulator must not corrupt the
+    // newest write, because a node would mistake that for a write cut short by a crash. So allow
+    // corruption only before this write's offset.
     file.newest_offset = std::min(file.newest_offset, dirty.offset);
     size_most = std::max(size_most, dirty.size_after);
     if (dirty.bytes == 0) continue;
@@ -63,8 +64,8 @@ void SimDisk::settle(File& file, uint64_t covered) {
     }
   }
   if (count == 0) return;
-  // Derive the random choices from the oldest change's serial number, so that each crash gets new
-  // ones.
+  // Seed the random choices below with the serial number of the file's oldest unsynced write. This
+  // number is different in every crash, so that crashes do not all lose data in the same pattern.
   const uint64_t ordinal = file.dirty.front().ordinal;
   const auto draw_count = [&](DiskAspect aspect, uint64_t key, size_t most) {
     return scale(host_.disk_draw(file.key, ordinal, static_cast<uint64_t>(aspect), key), most + 1);
@@ -92,9 +93,9 @@ void SimDisk::settle(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
-// After a crash or a failed sync, counts for the statistics how many of the file's first `count`
-// unsynced changes are writes that were lost completely, or in part.
-// REQUIRES: reached_[i] is the number of sectors of file.dirty[i] that have reached the disk.
+// Updates the statistics on lost and partly lost writes after a crash or a failed sync. Looks only
+// at the file's first `count` unsynced changes.
+// REQUIRES: reached_[i] says how many sectors of the change file.dirty[i] survived.
 void SimDisk::count_losses(const File& file, size_t count) {
   for (size_t i = 0; i < count; ++i) {
     const Dirty& dirty = file.dirty[i];
@@ -130,9 +131,9 @@ SimDisk::Spot SimDisk::spot(uint64_t place, std::string_view prefix) const {
   for (const Name& entry : media_names_) {
     if (entry.name.substr(0, prefix.size()) != prefix) continue;
     candidates.emplace_back(entry.name, entry.file);
-    // Count the bytes that a fault may damage: only those before the file's newest write. A node
-    // could not detect damage in that write, because it would look like a write interrupted by a
-    // crash.
+    // A node cannot detect damage in a file's newest write, because it looks like a write
+    // interrupted by a crash. So faults leave that write alone. For example, if it starts at offset
+    // 4096, only the first 4096 bytes count as possible targets.
     total += std::min<uint64_t>(files_[entry.file].newest_offset, files_[entry.file].media.size());
   }
   if (total == 0) return {};
@@ -242,8 +243,8 @@ void SimDisk::detach_client() {
   for (NameChange& change : name_changes_) change.completed = true;
   for (File& file : files_) {
     file.first_op = kNone;
-    // The process was killed, but the operating system still runs. So all disk calls that the
-    // process has made are still completed.
+    // Killing a process does not cancel its writes: the operating system finishes them. So mark
+    // them all as completed.
     for (Dirty& dirty : file.dirty) dirty.completed = true;
   }
 }
@@ -254,9 +255,9 @@ void SimDisk::crash() {
     if (file.used) settle(file, file.ordinal);
   }
   if (!name_changes_.empty()) {
-    // Choose at random how many unsynced directory changes survive the crash. The choice is derived
-    // from names_ordinal_, a running count of directory changes, so that each crash gets a
-    // different random number.
+    // Choose at random how many unsynced directory changes survive the crash. disk_draw() always
+    // returns the same number for the same arguments. So pass it the counter `names_ordinal_`,
+    // which is increased below, to get a new number next time.
     const uint64_t bits =
         host_.disk_draw(0, names_ordinal_, static_cast<uint64_t>(DiskAspect::kCrashNames), 0);
     const uint64_t survivors = scale(bits, name_changes_.size() + 1);
@@ -306,9 +307,9 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // Faults must not damage a file's newest write, because a node could not detect that. Erasing a
-  // write makes an earlier one the newest, and its offset is unknown. So protect the whole file
-  // until it is written again.
+  // Faults may damage only the bytes below `newest_offset`, because a node would mistake damage in
+  // the newest write for an interrupted write. After this erasure, we no longer know where the
+  // newest write starts. So use 0, which protects the whole file until the next write.
   files_[slot].newest_offset = 0;
 }
 

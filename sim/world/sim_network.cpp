@@ -129,9 +129,9 @@ void SimNetwork::force(const std::vector<NoiseEvent>& noise) {
   }
 }
 
-// The first step of sending a message. Stores the message's link, time and type in `sending_`. Also
-// looks up which effects, such as a loss or a delay, were ordered in advance for this message, and
-// stores them in `forced_mask_`.
+// Prepares to send a message. Stores its link, time and type in `sending_`. If force() was called
+// earlier to lose, delay or otherwise disturb this message, sets the matching bits in
+// `forced_mask_`.
 void SimNetwork::begin_send(uint32_t link_number, const Packet& packet) {
   Link& way = links_[link_number];
   const int64_t now_us = queue_.now().time_since_epoch().count() / 1000;
@@ -206,8 +206,8 @@ void SimNetwork::send(Packet&& packet) {
   }
   const std::optional<Strike> strike = find_strike(from, to, packet);
   if (strike && strike->effect == NoiseEvent::LOSE) {
-    // Record the loss without adding a line to the trace, because FaultRunner already writes one
-    // for this message. tell_loss() would add a second line.
+    // FaultRunner already prints this loss in the trace. To avoid printing it twice, use
+    // tell_fate(), which only records the loss. (tell_loss() would also print it.)
     return tell_fate(packet, queue_.now(), MessageFate::kLost);
   }
   if (effects.lost) {
@@ -254,8 +254,8 @@ std::optional<SimNetwork::Strike> SimNetwork::find_strike(uint32_t from, uint32_
         (strike.types >> type & 1) != 0 ||
         std::find(strike.names.begin(), strike.names.end(), name) != strike.names.end();
     if (!matches || strike.left == 0 || !strike.links[from * node_count_ + to]) continue;
-    // The fault may disturb only a limited number of messages, and this message is one of them.
-    // Also record the message, so that the trace can report it later.
+    // The fault applies to this message. Reduce the number of messages that the fault can still
+    // disturb, and save the details for the trace.
     --strike.left;
     struck_.push_back({strike.id, from, to, name});
     return strike;

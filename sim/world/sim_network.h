@@ -45,8 +45,8 @@ class Narrator;
 // simulator delivers its bytes without interpreting them.
 struct ForeignMessage {
   std::string bytes;
-  // The kind of this message, in two forms. `name` is the name that the other system uses, such as
-  // "Prepare". `type` is the MessageType with the same name, or OTHER if there is none.
+  // The message's type, as the system under test names it, such as "Prepare". `type` is the value
+  // of our enum MessageType that has the same name, or OTHER if there is none.
   std::string name;
   MessageType type = OTHER;
   // A description of the message for the trace.
@@ -55,8 +55,9 @@ struct ForeignMessage {
 
 // A message in the simulated network, with its sender and its receiver.
 struct Packet : Envelope {
-  // Holds the message if the simulator tests another replicated system instead of ours (Tally).
-  // Otherwise, this pointer is null, and the message is in Envelope::message.
+  // The simulator can test not only Tally, but also other ("foreign") replicated systems. This
+  // pointer holds a message of such a system. For a Tally message it is null, and the message is in
+  // Envelope::message.
   std::shared_ptr<const ForeignMessage> foreign = nullptr;
 };
 
@@ -170,8 +171,9 @@ class SimNetwork {
     // The name of the message type.
     std::string what;
   };
-  // Begins a fault that loses, delays or duplicates chosen messages (the kind MESSAGES). If several
-  // such faults match a message, only the fault that began first affects it.
+  // A Strike is a rule for disturbing messages, such as "lose the next three heartbeats from node 1
+  // to node 2". This function activates the rule. If several rules match a message, only the one
+  // that was activated first applies.
   void strike(Strike strike) { strikes_.push_back(std::move(strike)); }
   void end_strike(uint64_t id);
   bool has_struck() const { return !struck_.empty(); }
@@ -206,8 +208,9 @@ class SimNetwork {
   // at random or because of force(). The list leaves out the effects of overloaded links, and of
   // planned faults such as partitions.
   const std::vector<Noise>& noise() const { return noise_; }
-  // Converts a recorded loss, delay, duplication or corruption of a message into a NoiseEvent.
-  // Calling force() with this NoiseEvent in another run disturbs the same message in the same way.
+  // Converts a record of a disturbed message into the format that force() accepts. Pass the result
+  // to force() when you replay the run, and the message is lost, delayed, duplicated or corrupted
+  // again.
   NoiseEvent noise_event(const Noise& noise) const;
   // Describes a bug that was found in the encoding or decoding of messages, or is empty if none was
   // found. For example, the decoder has accepted a corrupted message, or a decoded message differs
@@ -218,7 +221,8 @@ class SimNetwork {
   // A request from force() to lose, delay or otherwise disturb one future message. It is removed
   // when that message is sent.
   struct Forced {
-    // Only a message sent at this time or later can be affected. In microseconds.
+    // The time, in microseconds, at which the network starts looking for the message to lose, delay
+    // or otherwise disturb. Messages sent earlier are left alone.
     int64_t at_us;
     // The type of the message to affect, or nullopt for any type.
     std::optional<MessageType> type;
@@ -236,8 +240,8 @@ class SimNetwork {
     uint64_t epoch = 0;
     // How many active faults cut this link. The link carries messages only if this is 0.
     int cuts = 0;
-    // How many of the faults that now cut this link also drop the messages that are already in
-    // flight. The other faults drop only new messages.
+    // The number of active "hard" cuts of this link. An ordinary cut drops only new messages. A
+    // hard cut also drops the messages that are already in flight.
     int hard_cuts = 0;
     Duration slow_by{0};
     // The arrival time of the last message that was sent on this link with `in_order` (see
@@ -248,8 +252,9 @@ class SimNetwork {
     VirtualTime busy_until{};
     // The microsecond in which this link last sent a message.
     int64_t sent_at_us = -1;
-    // The types of all messages sent in that microsecond. They let the network identify a message
-    // for a later run, as in "the second heartbeat at 1500 microseconds".
+    // The types of the messages that this link sent in the microsecond `sent_at_us`. The list is
+    // used to number messages with the same type and time, so that a replay of the run can tell
+    // them apart.
     std::vector<MessageType> sent_types;
     // The losses, delays and other disturbances that force() has scheduled for future messages on
     // this link, sorted by time.
@@ -309,11 +314,11 @@ class SimNetwork {
   std::vector<Slot> slots_;
   std::vector<uint32_t> free_slots_;
   std::vector<Noise> noise_;
-  // Identifies the message that send() is handling now. record() copies it to noise_ if the message
-  // is lost or otherwise disturbed.
+  // The link, time and type of the message that is being sent. If the network loses or otherwise
+  // disturbs the message, this is added to the list of disturbed messages.
   Noise sending_;
-  // The effects that must happen to the message that is being sent, with one bit for each effect,
-  // such as a loss or a delay. These effects were requested in advance by calling force().
+  // Says what force() has requested for the message that is being sent. There is one bit for losing
+  // the message, one for delaying it, and so on.
   uint32_t forced_mask_ = 0;
   std::vector<Strike> strikes_;
   std::vector<Struck> struck_;

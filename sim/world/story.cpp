@@ -42,9 +42,8 @@ void Story::begin_event(const Event& event, uint64_t origin) {
   if (happened_.back().endpoint != kNowhere) follow(happened_.back().endpoint);
 }
 
-// Records where the current event happens. `endpoint` is the number of a host or a client. The
-// previous event on this endpoint may have influenced the current event, so it is recorded as a
-// cause.
+// Records that the current event happens on the host or client with the number `endpoint`. Also
+// records the previous event on that host or client as a possible cause of the current one.
 void Story::follow(uint32_t endpoint) {
   uint64_t& last = last_[endpoint];
   if (last > 0 && last < happened_.size()) happened_.back().before.push_back(last);
@@ -131,8 +130,9 @@ void Story::see_log(const Host& host) {
   const NodeStatus status = host.status();
   std::vector<Term>& terms = log_terms_[host.number()];
   terms.resize(status.last_index.value());
-  // Search backwards for an index that has the same term as at the last call. By Raft's Log
-  // Matching Property, the log is unchanged up to that index.
+  // Find the last entry that has not changed since the previous call, by comparing each entry's
+  // term with the one that we saved. By Raft's Log Matching Property, all earlier entries are
+  // unchanged too.
   LogIndex known = status.last_index;
   while (known > status.base_index && terms[known.value() - 1] != host.term_at(known)) {
     known = known - 1;

@@ -44,8 +44,8 @@ class Story {
     // True if the line reports a fault or the random loss of a message. `tallysim explain` leaves
     // out most of what happened before the first such line.
     bool is_fault = false;
-    // What the node did according to this trace line, such as NoteKind::became_leader. Empty if the
-    // line does not describe an action of a node.
+    // The node's actions that this trace line reports, such as NoteKind::became_leader. Empty if
+    // the line reports none.
     std::vector<NoteKind> notes = {};
 
     bool tells(NoteKind kind) const {
@@ -124,8 +124,8 @@ class Story {
     std::string text;  // see Host::entry_text()
   };
 
-  // A client's request and its answer, as text. Not used if the nodes run the state machine that
-  // stores counters. Requests to that state machine are recorded in RunResult::history instead.
+  // A client's request and its answer, as text. Used for all state machines except the one for
+  // counters, whose requests are recorded in RunResult::history instead.
   struct Request {
     uint64_t lane = 0;  // one of the client's concurrent sequences of operations
     bool is_read = false;
@@ -139,12 +139,12 @@ class Story {
   // Creates a Story without any events, for a run with this many hosts and clients.
   explicit Story(uint32_t host_count, uint32_t client_count);
 
-  // Begins the next event of the run. `origin` is the number of the earlier event that caused this
-  // one, for example by sending the message that arrives now. `origin` is 0 if the simulator
-  // scheduled `event` while setting up the run.
+  // Starts recording the next event of the run. `origin` is the number of the event that caused it.
+  // For example, if a message is sent in event 7, its arrival has the origin 7. Events that were
+  // scheduled during setup have the origin 0.
   void begin_event(const Event& event, uint64_t origin);
-  // Records that the current event involves `host`. An event normally belongs to one host or
-  // client, but a fault may act on several hosts, and calls this for each of them.
+  // Records that the current event affects `host`. The code that injects a fault calls this for
+  // each affected host, because a fault, unlike other events, can affect several hosts.
   void touch(uint32_t host);
   // Stores a line of the trace as part of the current event. `who` says what the line is about: the
   // name of a node or a client, or a word such as "fault".
@@ -156,9 +156,8 @@ class Story {
   // Marks the most recently added message as ignored by its receiver.
   // REQUIRES: this message was sent to a node.
   void ignore_last_message();
-  // Call this each time the node on `host` has run. The node has then handled all messages that
-  // were waiting for it. So this function records that these messages were handled in the current
-  // event.
+  // Records that the node on `host` has just handled all messages that were waiting for it. Call
+  // this each time the node has processed its inputs.
   void node_ran(uint32_t host);
   // Records the current state of the host and the entries of its log, if they have changed.
   void see_host(const Host& host);
@@ -214,7 +213,8 @@ class Story {
   const uint32_t host_count_;
   // All events so far. The event with number N is at position N - 1.
   std::vector<Happened> happened_;
-  // For each host, and then for each client: the number of its last event, or 0 if it has had none.
+  // The number of the latest event on each host and each client, or 0 if there has been none. The
+  // hosts come first in the vector, followed by the clients.
   std::vector<uint64_t> last_;
   std::vector<Message> messages_;
   // For each host: the messages that have arrived, but that its node has not handled yet. They are
@@ -225,8 +225,9 @@ class Story {
   // is none yet. see_host() records a new state only if it differs from this one.
   std::vector<std::optional<size_t>> latest_state_;
   std::array<std::vector<Detail>, kTopicCount> details_;
-  // For each host: the last recorded text about each part of its state (Topic). One such part is
-  // the list of open sessions. see_detail() records a new text only if it differs from the last.
+  // Some details of a host, such as its list of open sessions, are recorded as text whenever they
+  // change. To detect a change, we keep the last recorded text here, indexed by host and then by
+  // Topic.
   std::vector<std::array<std::string, kTopicCount>> latest_details_;
   std::vector<FaultSpan> faults_;
   std::vector<LogEntry> log_entries_;

@@ -289,14 +289,15 @@ void World::after_step(Host& host) {
   narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
 }
 
-// Called when the main part of the run (the "safety phase") is due to end. Makes it last longer if
-// the clients have received almost no answers, because the run would then prove nothing. Returns
-// true if it has done so.
+// Gives the clients more time if they have received almost no answers, because the run would
+// otherwise prove nothing. Called when the main part of the run (the safety phase) is about to end.
+// Returns true if the phase was extended.
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;
-  // A run may include a "calm" period without faults, so that clients get some answers. Random
-  // message loss can still prevent those answers. Only runs with such a period get extra time.
+  // Some runs have a "calm" period without faults, to make sure that the clients get some answers.
+  // Only these runs are extended if the answers are still missing, which can happen because
+  // messages are lost at random even in that period.
   const bool has_calm = params.faults().calm_start_ms() > 0 || params.faults().calm_end_ms() > 0;
   const bool has_random_clients = spec_.operations.empty() && params.workload().clients() > 0;
   const bool has_answers = clients_.counts().ok + clients_.counts().rejected > 1;

@@ -59,13 +59,14 @@ struct RunSpec {
   // Switches the run to another seed at the time `from`, to see how else it could have continued.
   struct Redraw {
     VirtualTime from;
-    // The new seed for delays, message losses and election timeouts. The faults and the clients'
-    // requests stay the same.
+    // The seed that replaces the run's original seed from the time `from` on. It changes the
+    // delays, message losses and election timeouts, but not the planned faults or the clients'
+    // requests.
     uint64_t seed = 0;
   };
   std::optional<Redraw> redraw;
 
-  // The members below choose what is recorded. They have no influence on the run.
+  // The remaining fields only affect what is reported about the run, and not what happens in it.
 
   // Some random runs are variations of a file in scenarios/, and begin with the faults from that
   // file. This is the name of the scenario. Empty for all other runs.
@@ -82,8 +83,8 @@ struct RunSpec {
   // If this is not null, the run regularly writes a hash of all its events so far to this file.
   // Comparing the files of two runs shows where the runs begin to differ.
   std::FILE* trail = nullptr;
-  // Each event whose number is in this range gets its own line in `trail`, with a description. This
-  // shows exactly where two runs begin to differ.
+  // To find the exact event at which two runs begin to differ, set this range of event numbers.
+  // Each event in the range is then written to the file `trail`, with its hash and a description.
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
 };
@@ -97,8 +98,11 @@ struct RunResult {
   // - kUndecided: the checker of the clients' answers used up its budget before it had a result.
   enum class Verdict : uint8_t { kOk, kViolation, kVacuous, kUndecided };
   Verdict verdict = Verdict::kOk;
-  // Says why the verdict is kVacuous or kUndecided. If a scenario has passed by causing an expected
-  // violation, this describes the violation. Otherwise, it is empty.
+  // An explanation of the verdict. It is set in three cases, and is otherwise empty:
+  // - The run proved nothing (kVacuous).
+  // - The checker gave up (kUndecided).
+  // - The run passed because its scenario expected a rule to be broken. The text then describes
+  //   that violation.
   std::string reason;
   std::optional<Violation> violation;
   uint64_t seed = 0;
@@ -112,8 +116,8 @@ struct RunResult {
   uint64_t event_count = 0;
   Duration sim_time{0};
   SimClients::Counts ops;
-  // How many log entries were committed when the time for faults (the safety phase) ended, or when
-  // a violation ended the run before that.
+  // How many log entries were committed during the safety phase, the first part of the run, in
+  // which faults happen. If a violation stopped the run early, this is the count up to that point.
   uint64_t committed_count = 0;
   // The virtual time in milliseconds at which a node first became leader, or -1 if that never
   // happened.
@@ -128,8 +132,8 @@ struct RunResult {
   // The pairs of fault kinds that were active at the same time. They show which combinations of
   // faults the run has tested (see FaultRunner::coincided()).
   std::set<std::pair<FaultKind, FaultKind>> faults_coincided;
-  // How many planned faults had no effect, for example because their target was already down. The
-  // count is final only if the safety phase has ended.
+  // How many planned faults had no effect, for example because the node to crash was already down.
+  // The count may be incomplete if the run stopped while faults were still being injected.
   uint64_t faults_idle = 0;
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
@@ -140,8 +144,9 @@ struct RunResult {
   // Statistics on the data that crashes and failed syncs have destroyed, summed over the disks of
   // all hosts.
   DiskLosses disk_losses;
-  // True if the nodes made no progress at the end of the run because Raft could not elect a leader,
-  // for example when too many nodes were damaged and could not vote. This is not a violation.
+  // A run normally fails if the nodes make no progress after the faults have ended. But the faults
+  // can make an election impossible, for example by damaging so many logs that no majority can
+  // vote. This flag is true if the lack of progress was excused for that reason.
   bool liveness_excused = false;
   // The number of the event in which the first fault of the plan began, or 0 if none began.
   uint64_t first_fault_event = 0;
@@ -168,8 +173,8 @@ class World {
   // Returns the record that says which event of the run led to which other event.
   // REQUIRES: RunSpec::explain is true.
   const Story& story() const { return *story_; }
-  // Returns the result of a run that was aborted because a CHECK failed with this `message`. The
-  // result reports the failure as a violation, with "check" in Violation::oracle.
+  // Returns the result for a run that was aborted by a failed CHECK. `message` is the CHECK's error
+  // message. The failure is reported as a violation named "check".
   RunResult result_of_failed_check(const std::string& message);
 
  private:
@@ -213,8 +218,8 @@ class World {
   RunResult result_;
 
   Phase phase_ = Phase::kSafety;
-  // True once the run has switched to a second seed (RunSpec::redraw). The switch shows how else
-  // the run could have continued, with different random delays, losses and election timeouts.
+  // True once the run has switched to a second random seed (see RunSpec::redraw). From then on, it
+  // gets different delays, message losses and election timeouts.
   bool is_redrawn_ = false;
   uint64_t event_count_ = 0;
   // The message that is being delivered. This is a member, and not a local variable, so that its

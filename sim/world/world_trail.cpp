@@ -65,12 +65,14 @@ std::string World::describe(const Event& event) const {
   return fmt::format("at {} ns: {} {}", ns, who, what);
 }
 
-// Writes the event's number and the hash of the run so far to RunSpec::trail. Normally, only every
-// 64th event gets a line.
+// The "trail" is a file for finding out where two runs begin to differ. This function appends the
+// current event's number and a hash of everything that has happened so far. Normally it does so
+// only for every 64th event.
 void World::print_trail() {
   if (described_.empty()) return;
   const std::string described = std::exchange(described_, "");
-  // In the range that the user has chosen, each event gets a line, which also describes the event.
+  // Normally, only every 64th event is printed. But from event number `trail_first` to
+  // `trail_last`, every event is printed, together with its description.
   const bool each = event_count_ >= spec_.trail_first && event_count_ <= spec_.trail_last;
   if (!each && event_count_ % Digest::kCheckpointInterval != 0) return;
   fmt::print(spec_.trail, "trail {} {:016x}{}{}\n", event_count_, digest_.value(), each ? " " : "",

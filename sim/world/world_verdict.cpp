@@ -9,9 +9,8 @@ void World::judge() {
   clients_.finish();
   cluster_->finish_local_reads();
   if (story_ != nullptr) workload_->add_requests_to(*story_);
-  // If the run has already broken a rule, the clients' answers need no checking. Call judge()
-  // anyway: in this case it only stores the clients' operations in `result_`, so that people can
-  // investigate the failure.
+  // The run has already failed, so workload_->judge() skips its checks. We still call it because it
+  // also saves the clients' operations in `result_`, which helps to debug the failure.
   if (oracles_.violation()) return workload_->judge(nullptr, oracles_, result_);
   const Host& host = liveness_.most_applied();
   const bool recovered = host.has_node() && !liveness_.is_excused() && cluster_->has_status();
@@ -25,8 +24,9 @@ void World::judge() {
 void World::judge_vacuity() {
   uint64_t fired = 0;
   for (const uint64_t count : faults_.fired()) fired += count;
-  // Require at least two answers. One answer proves nothing, because it may belong to the increment
-  // that the simulator itself sends at the end of the run, to test whether the cluster still works.
+  // At the end of a run, the simulator sends one request of its own, to check that the cluster
+  // still works. These counts include that request. So we need at least two answered requests to be
+  // sure that one came from an ordinary client.
   const SimClients::Counts& counts = clients_.counts();
   if (result_.committed_count == 0 && cluster_->has_status()) {
     result_.reason = "nothing was committed in the safety phase";

@@ -231,8 +231,9 @@ class Verdicts(unittest.TestCase):
         self.assertIn("18446744073709551615", result.stdout)
 
     def test_clock_error_widens_intervals(self):
-        # In STALE, a get that begins at time 20 misses an increment that returned at time 10. This
-        # is allowed only if the clock error is so large that the two may have overlapped.
+        # STALE is a history with a stale read: an increment returns at time 10, and a get at time
+        # 20 does not see it. With a clock error of 4, the increment returned by time 14 and the get
+        # began at 16 or later. They cannot have overlapped, so the check must fail.
         self.assertEqual(run(STALE, "--max-clock-error", "4").returncode, 1)
         # The increment returned at time 10, and the get began at time 20. If clocks can be off by
         # 5, both may have happened at time 15, so the get may miss the increment.
@@ -284,8 +285,9 @@ class Output(unittest.TestCase):
         said = run(bounded).stdout
         self.assertIn("by their bounds none goes beyond 8: client 1 seq 1", said)
         self.assertNotIn("no unanswered one was sent", said)
-        # This history is impossible. The first get returns 5, which uses up +2 and +3. The
-        # remaining +3 can raise the counter only to 8, but the second get returns 10.
+        # Three increments (+2, +3, +3) got no answer, so each may or may not have taken effect. Two
+        # gets then return 5 and 10. This is impossible, because all three increments together add
+        # up to only 8.
         both = [unknown(1, 1, 0, 2), unknown(2, 1, 0, 3), unknown(3, 1, 0, 3), get(4, 1, 1, 2, 5),
                 get(5, 1, 3, 4, 10)]
         said = run(both).stdout
@@ -327,8 +329,11 @@ class Refusals(unittest.TestCase):
         self.refused(bad_name, ":1: unknown field `x?[31m`")
 
     def test_the_first_of_several_is_named(self):
-        # Three lines are wrong: line 2 (client 9), line 4 (client 8) and line 6 (client 1). The
-        # first argument of add() is the client.
+        # The arguments of add() begin with the client, the sequence number, the start time and the
+        # end time. Three input lines are invalid:
+        # - Line 2: client 9 reuses sequence number 1.
+        # - Line 4: client 8 starts an operation before its previous one has ended.
+        # - Line 6: client 1 reuses sequence number 1.
         lines = [add(9, 1, 0, 1, 1, 1), add(9, 1, 2, 3, 1, 2), add(8, 1, 0, 9, 1, 3),
                  add(8, 2, 5, 9, 1, 4), add(1, 1, 0, 1, 1, 5), add(1, 1, 2, 3, 1, 6)]
         # The checker goes through the input client by client, so it finds the mistake of client 1

@@ -31,8 +31,8 @@ bool agrees(const TestCase& small) {
   return result.verdict == (accepted ? Verdict::kOk : Verdict::kViolation);
 }
 
-// Returns a copy of the history in which only the `culprits` keep their answers. The culprits are
-// the operations that the checker blames for a violation.
+// Returns a copy of the history in which the results of all operations are erased, except for the
+// `culprits`. The culprits are the operations that the checker blames for a violation.
 TestCase with_only_culprits(const TestCase& small, const std::vector<size_t>& culprits) {
   TestCase open = small;
   open.history.clear();

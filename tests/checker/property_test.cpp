@@ -285,7 +285,8 @@ TEST(CheckerLongHistories, ManyOrdersToForget) {
   // it has visited, even with the default memory limit.
   CheckOptions options;
   EXPECT_EQ(check_history(history, options).verdict, Verdict::kOk);
-  // With only 6 MiB, the search can also save fewer earlier states for backtracking.
+  // Check again with only 6 MiB of memory. Now the search must even throw away some of the states
+  // that it has saved for backtracking.
   options.memory_bytes = uint64_t{6} << 20;
   const CheckResult result = check_history(history, options);
   EXPECT_EQ(result.verdict, Verdict::kOk) << result.reason;

@@ -36,8 +36,9 @@ class CheckerStates : public testing::Test {
   void SetUp() override {
     next_.clear();
     space_.make_start(direct_);
-    // `direct_` is the start state, so copy it. Then execute two unanswered increments, +1 and -1,
-    // on the copy. Each expand_closure() adds the possible next states, and keep_from() keeps one.
+    // The tests compare two search states in which the counter is 0. In `direct_`, nothing has
+    // happened yet. `detour_` starts as a copy, and the calls below advance it by two steps: one
+    // that adds 1, and one that subtracts 1.
     detour_ = direct_;
     space_.expand_closure(detour_, 0);
     keep_from(detour_, 1, kClassCount);
@@ -52,9 +53,11 @@ class CheckerStates : public testing::Test {
   CheckOptions options_;
   Budget budget_{options_};
   StateSpace space_{ops_, budget_};
-  // The search state in which neither the +1 nor the -1 was executed.
+  // The state in which the checker's search starts: the counter is 0, and no increment has been
+  // applied.
   Layer direct_;
-  // The search state after two unanswered increments, +1 and -1, have taken the counter back to 0.
+  // A state of the checker's search in which the counter is 0 again, because an increment of +1 and
+  // one of -1 have both been applied.
   Layer detour_;
   Layer next_;
 };
@@ -81,8 +84,8 @@ TEST_F(CheckerStates, VariantsBeyondTheLimitAreDropped) {
   EXPECT_EQ(next_.states.size(), 1u);
 }
 
-// Returns a history in which an answered increment is possible only after three unanswered ones.
-// The last of the three is invoked at the time `last_invoke`.
+// Returns a history with three +1 increments that got no answer, and one increment whose answer
+// shows that all three took effect before it. The third +1 starts at the time `last_invoke`.
 CounterOps ops_behind_three(int64_t last_invoke) {
   CounterOps ops;
   // The answered increment took the counter from 3 to 5, and returned at time 10.
@@ -98,8 +101,9 @@ CounterOps ops_behind_three(int64_t last_invoke) {
   return ops;
 }
 
-// Returns how many ways the checker finds to take a counter from 0 to 3 with three unanswered +1
-// increments, before time 10. The last increment is invoked at the time `last_invoke`.
+// Runs the checker's search on a history in which three unanswered +1 increments must all take
+// effect by time 10. The third one starts at the time `last_invoke`. Returns the number of
+// solutions found.
 size_t several_lead_up(int64_t last_invoke) {
   const CounterOps ops = ops_behind_three(last_invoke);
   const CheckOptions options;
@@ -109,8 +113,8 @@ size_t several_lead_up(int64_t last_invoke) {
   Layer next;
   next.clear();
   space.make_start(start);
-  // With `false`, the search may use only one unanswered increment. A single +1 cannot take the
-  // counter from 0 to 3, so the search finds nothing.
+  // The counter must get from 0 to 3, which takes three +1 increments. The argument `false` forbids
+  // the search to combine several increments, so it finds nothing.
   space.expand_directed(start, 0, false, next);
   EXPECT_TRUE(next.states.empty());
   // With `true`, the search may combine all three.

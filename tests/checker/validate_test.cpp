@@ -94,8 +94,11 @@ class VerifyLinearization : public testing::Test {
     EXPECT_NE(error.find(part), std::string::npos) << "got: " << error << "\nexpected: " << part;
   }
 
-  // The history that these tests use. Operation 0 is an increment that returns 1, and operation 1
-  // is a later get that returns 1. The others are increments that end as set below.
+  // The history for these tests:
+  // - Operation 0: an increment that returns 1.
+  // - Operation 1: a later get that returns 1.
+  // - Operations 2, 3 and 4: increments whose status is unknown, rejected and failed, in that
+  //   order.
   History history_ = [] {
     History history = {add(1, 1, 1, 1, 0, 5), add(1, 2, 0, 1, 6, 9), add(2, 1, 1, 0, 0, 9),
                        add(3, 1, 1, 0, 4, 9), add(4, 1, 1, 0, 4, 9)};
@@ -144,9 +147,9 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // This order increments counter A, uses counter B, and then wrongly reads 0 from A. The verifier
-  // starts from 0 whenever the counter changes, so accepting such an order would hide the wrong
-  // read.
+  // The verifier tracks only one value, and resets it to 0 whenever it moves on to another counter.
+  // In the order "increment A, use B, read A", it would therefore accept a read of 0, although A is
+  // 1. So it must insist that each counter's operations are listed together.
   history_[1].value = 0;
   expect_wrong({0, 3, 1}, "do not stand together");
 }

@@ -70,8 +70,8 @@ class RedisBenchmark:
         self.is_write = what == "incr"
         self.connections = connections
         self.pipeline = pipeline
-        # For each benchmarked system, by name: the requests per second in its last run. This rate
-        # determines how many requests its next run sends.
+        # Maps each system's name to the requests per second that it reached in its last run. We use
+        # this rate to decide how many requests to send in its next run.
         self.rates = {}
 
     def prepare(self, name, port):

@@ -41,9 +41,9 @@ SNAPSHOT_SECONDS = 1
 
 NOT_APPLIED = ("-TRYAGAIN NOT_APPLIED", "-CLUSTERDOWN NOT_APPLIED")
 SUSTAINED_SECONDS = 3
-# To overload a node through Tally's own protocol, 256 clients keep 64 requests in flight each. That
-# is 16,384 requests, but a node queues at most WAITING_MAX. Half as many clients do not overload
-# the node.
+# The load that overloads a node through Tally's own protocol: 256 clients with 64 requests in
+# flight each. That is 16,384 requests, and the node's queue holds only 10,000. With 128 clients,
+# the requests would still fit.
 NATIVE_CLIENTS, NATIVE_PIPELINE = 256, 64
 # REDIS_CLIENTS clients are enough to overload a node, whereas it can keep up with
 # REDIS_SUSTAINED_CLIENTS. Each client sends crowd.BATCH requests at a time.
@@ -193,8 +193,9 @@ def slow_readers(tally, binaries):
     # Give the counter a 19-digit value, so that the answers are long and fill the buffers sooner.
     ask_redis(port, "INCRBY", "slow", str(SLOW_BEGINS))
     with contextlib.ExitStack() as stack:
-        # Most clients send GET. INCR makes the log grow, which would distort the measurement of the
-        # memory for unread answers.
+        # We measure how much memory the node uses for answers that clients do not read. Only a few
+        # of these clients send INCR, because each INCR also takes memory in the log, which distorts
+        # the result.
         readers = [stack.enter_context(crowd.SlowReaders(*each)) for each in (
             (port, reads, b"GET slow\r\n"), (port, increments, b"INCR slow\r\n"),
             (tally.cluster.ports[tally.leader], native, question, hello))]

@@ -196,8 +196,8 @@ class Cluster:
         redis = []
         if self.redis_ports:
             redis = ["--redis-listen", f"{self.host(node)}:{self.redis_ports[node]}"]
-        # If each node has its own virtual network, the nodes cannot use 127.0.0.1. Without TLS,
-        # tallyd listens on an address other than loopback only if it gets --insecure.
+        # Nodes in separate virtual networks need --insecure. They cannot use 127.0.0.1, and without
+        # this flag, tallyd refuses to listen on a non-loopback address unless it has TLS.
         insecure = ["--insecure"] if self.wires else []
         tls = ["--tls", str(self.tls / f"node{node}")] if self.tls else []
         return [*entry, *self.entry, str(self.binaries / "tallyd"), *insecure, *tls,

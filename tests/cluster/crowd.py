@@ -164,8 +164,9 @@ class SlowReaders:
 class CutOff:
     """What happened to the clients that never read, and to another client at the same time."""
     left: int  # clients that were not disconnected in time
-    # The node first stops reading the requests of a client that never reads, and later disconnects
-    # it. This is the longest measured delay between these two steps, in seconds.
+    # How long the node took to disconnect a client that does not read its answers, in seconds. The
+    # time starts when the node stops accepting requests from the client. This is the maximum over
+    # all such clients.
     stalled: float
     served: int  # how many increments of another, normal client were answered
     longest: float  # the longest latency of these increments, in seconds

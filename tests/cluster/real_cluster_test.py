@@ -122,8 +122,9 @@ def test_a_key_counts_once():
         refused = ("inc", "empty", "-1", "--once", "order-4711", "--min", "0")
         cluster.ctl(*refused, code=5)  # the counter would fall below 0
         cluster.ctl("inc", "empty", "5")
-        # Repeat the refused decrement with the same idempotency key. The counter would now stay
-        # above 0, but the cluster must return its first answer again, and say so.
+        # Repeat the refused decrement with the same idempotency key. The counter is now high
+        # enough, but the cluster must still refuse. The error message must say that this is the
+        # answer to the first attempt.
         said = cluster.ctl(*refused, code=5).stderr
         expect("the answer to the first increment with this key" in said, said)
         outcome = ("outcome", "stock", "--once")
@@ -348,8 +349,8 @@ def test_a_node_that_was_down_meets_new_members():
         cluster.ctl("members", "remove", "1")
         cluster.stop(1)
         cluster.ctl("transfer", "4")
-        # Node 3 has never heard of its new leader. It must learn from node 2 that node 4 is a
-        # member.
+        # Node 4 is now the leader, but it joined while node 3 was down. Node 3 must learn from node
+        # 2 that node 4 is a member, and then follow node 4.
         cluster.start(3)
         wait_for(lambda: "follows n4" in cluster.log(3), "node 3 follows node 4")
         cluster.kill(2)
@@ -371,8 +372,9 @@ def test_a_damaged_node_meets_a_replaced_leader():
         cluster.join(1)
         cluster.ctl("members", "replace", "1", f"1={cluster.address(1)}")
         cluster.ctl("transfer", "1")
-        # Node 5 comes back with a damaged log, which only the leader can repair. But the leader is
-        # the new node 1, and node 5 does not know it. The other nodes must tell node 5 about it.
+        # While node 5 was down, node 1 was replaced by a new node with the same id, which is now
+        # the leader. Node 5 needs the leader to repair its damaged log, but would reject it as a
+        # stranger. So the other nodes must tell node 5 about the replacement.
         cluster.start(5)
         wait_for(lambda: "follows n1" in cluster.log(5).partition("damaged")[2],
                  "the damaged node 5 follows node 1")
@@ -380,8 +382,9 @@ def test_a_damaged_node_meets_a_replaced_leader():
 
 
 def test_a_change_that_needs_a_damaged_node_is_refused():
-    # Node 4 loses its log and its vote. Its repair needs all other voters, so it stays damaged for
-    # as long as node 5 is down.
+    # This test needs a node that stays damaged. So delete node 4's log, including the record of its
+    # vote, while node 5 is down. A node that has forgotten its vote can be repaired only when all
+    # other voters are up.
     with Cluster(BIN, nodes=5, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.ctl("inc", "hits")
@@ -411,12 +414,13 @@ def test_a_node_catches_up_through_old_lists_of_members():
         for node in (4, 5):
             cluster.join(node)
             cluster.ctl("members", "add", f"{node}={cluster.address(node)}")
-            # Add more log entries than fit into one message, so that node 3 will learn about
-            # nodes 4 and 5 from separate messages.
+            # When node 3 catches up later, it should for a while know about node 4, but not about
+            # node 5. So the log entries that add these two nodes must not arrive in the same
+            # message. Put 700 other entries between them, which is more than one message holds.
             cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.ctl("transfer", "5")
-        # Partway through the log, node 3 has a list of members that does not include node 5 yet. It
-        # must not take its leader for an outsider and disconnect.
+        # Node 3 now catches up from the leader, node 5. The older log entries do not list node 5 as
+        # a member yet, but node 3 must not disconnect from node 5 because of that.
         cluster.start(3)
         cluster.wait_equal(limit=10)
 
@@ -431,9 +435,8 @@ def test_a_new_node_catches_up_although_all_earlier_members_have_left():
             cluster.ctl("bench", "--clients", "1", "--operations", "5000" if node == 3 else "1",
                         peers=leader)
             cluster.join(node)
-            # Node 4 learns who the members are from the log that node 3 sends it. Until the entry
-            # that adds node 3 arrives, node 3 looks like an outsider. Node 4 must still accept its
-            # entries.
+            # The new node gets the whole log from the leader. The early entries may not list this
+            # leader as a member yet, but the new node must keep accepting entries from it.
             cluster.ctl("members", "replace", str(node - 1), f"{node}={cluster.address(node)}",
                         peers=leader)
             cluster.stop(node - 1)
@@ -452,8 +455,8 @@ def test_a_removed_node_is_not_new_after_a_restart():
 
 
 def test_a_paused_node_meets_new_members():
-    # While node 3 is paused, node 4 joins the group and becomes the leader. Unlike a restarted
-    # node, node 3 keeps its old connections.
+    # While node 3 is paused, node 4 joins the group and becomes the leader. Node 3 does not
+    # reconnect when it resumes, so it must learn about node 4 over its existing connections.
     with Cluster(BIN, nodes=4, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
@@ -464,7 +467,9 @@ def test_a_paused_node_meets_new_members():
         cluster.join(4)
         cluster.ctl("members", "add", f"4={cluster.address(4)}")
         cluster.ctl("transfer", "4")
-        # Node 3 must accept the new leader, although its own log does not mention node 4.
+        # Node 4 joined and became the leader while node 3 was paused, so node 3's log does not list
+        # it as a member. After resuming, node 3 must still accept node 4 as its leader and catch
+        # up.
         cluster.resume(3)
         cluster.wait_equal(limit=10)
 
@@ -586,8 +591,8 @@ def test_members_changes_are_refused_with_a_reason():
         peers_of = cluster.peers
         cluster.peers = lambda node=None: new if node == 4 else peers_of(node)
         cluster.join(4)
-        # A new node accepts connections only from the peers in its list. So node 4 could never get
-        # the log from the leader, and tallyctl must refuse to add it.
+        # tallyctl must refuse to add node 4, because node 4's --peers option does not list the
+        # leader. Node 4 would reject the leader's connection, and never get the log.
         said = cluster.ctl("members", "add", new, code=3).stderr
         expect("knows no member" in said and "--peers" in said, said)
         cluster.kill(4)
@@ -635,8 +640,9 @@ def test_nodes_are_updated_one_after_the_other():
     def versions(cluster):
         return [(node.get("version"), node.get("group_version")) for node in cluster.status()]
 
-    # The protocol version before the update. The next version has more message fields, such as the
-    # node's priority, but old and new nodes must still understand each other.
+    # This test upgrades the nodes one at a time from protocol version 11 to 12. Version 12 adds
+    # message fields, such as the node's priority. Nodes of both versions must still work together
+    # during the upgrade.
     now = 11
     with Cluster(BIN, flags=(*FAST, "--priority", "3"),
                  environment={"TALLY_WIRE_VERSION": str(now)}) as cluster:
@@ -894,9 +900,9 @@ def test_a_full_disk_frees_what_it_can():
             # enough: the first blocks that are freed only refill the file system's reserve for
             # root, and do not count as free space.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
-            # Before filling the disk, wait until the node has finished preparing its next log file,
-            # wal-*.new. Otherwise, the node would give up on the unfinished file and free its
-            # space, so the disk would not stay full.
+            # Do not fill the disk while the node is still preparing its next log file (wal-*.new).
+            # On a full disk, the node would delete the unfinished file, and the disk would have
+            # free space again.
             while list(cluster.data(1).glob("wal-*.new")):
                 cluster.ctl("bench", "--clients", "1", "--operations", "500")
             filler = cluster.disks[1].fill()
@@ -1083,8 +1089,8 @@ def test_the_file_node_and_the_log_are_of_one_directory():
         flipped = text[:peer.start(1)] + str((int(peer[1]) + 1) % 10) + text[peer.end(1):]
         (data / "NODE").write_text(flipped)
         refused("NODE: damaged, its checksum does not fit", "Bring it back from any copy")
-        # Try to make the node believe that it has never run. Delete its log, and also the line
-        # `batch` in the file NODE, which records how far the log was written.
+        # Try to make the node believe that it has never run. Delete its log. Also edit its metadata
+        # file, NODE, to remove the line that counts the writes to the log ("batch: N").
         (data / "NODE").write_text(re.sub(r"^batch: \d+\n", "", text, flags=re.MULTILINE))
         for file in data.glob("wal-*"):
             file.unlink()
@@ -1098,13 +1104,14 @@ def test_the_file_node_and_the_log_are_of_one_directory():
             another.wait_equal()
             another.kill(node)
             shutil.copy(another.data(node) / "NODE", data / "NODE")
-        # The log and the file NODE each store the id of their data directory. The two ids now
-        # differ.
+        # Every data directory has a random id, stored both in the log and in the identity file,
+        # NODE. We have just replaced NODE with a file from another cluster, so its id no longer
+        # matches the log. Get the original id and the foreign one, to check the error message.
         ids = [re.search(r"directory_id: (\d+)", file.read_text())[1]
                for file in (whole / "NODE", data / "NODE")]
-        # The node must notice by itself that its identity file and its log come from different data
-        # directories. Stop its peers, which would otherwise reject the node before it has read its
-        # log.
+        # The node now has its own log, but an identity file copied from another cluster. It must
+        # detect this mismatch when it reads the log. If its peers were running, they would reject
+        # the unknown identity first, and we would get a different error. So stop them.
         others = [each for each in cluster.ids if each != node]
         for each in others:
             cluster.kill(each)
@@ -1220,8 +1227,9 @@ def test_an_outdated_directory_is_noticed_and_repaired():
 
 
 def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
-    # Each node remembers how long its peers' logs are, so that it can warn a peer that has lost
-    # entries. It must still know this after it was killed.
+    # Node 3 is restored from an old backup, and cannot tell by itself that log entries are missing.
+    # Node 2 must tell it, because each node remembers how long its peers' logs were. This test
+    # checks that node 2 still remembers after being killed and restarted.
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.wait_equal()
@@ -1306,8 +1314,9 @@ def test_the_log_says_that_a_follower_has_lost_entries():
             cluster.wait_equal()
             return f"n{node} lacks entry" in cluster.log(leader)
 
-        # The leader should log that a restarted follower has lost an entry. But it logs nothing if
-        # a peer has already warned the follower at startup, so try up to 20 times.
+        # The leader should log that a restarted follower has lost an entry. But sometimes the
+        # follower finds out first, when it connects to its peers, and then the leader logs nothing.
+        # So try up to 20 times.
         expect(any(is_noticed_by_leader() for _ in range(20)), cluster.log(leader))
 
 
@@ -1554,9 +1563,9 @@ def test_a_read_without_a_majority_fails_fast():
 
 def test_dev_cluster():
     """Tests the commands of `./dev cluster` in the way in which README.md describes them."""
-    # Keep all of the cluster's ports above 61,000. Other tests never use such ports, and the
-    # operating system rarely does. tools/dev/cluster.py derives the ports from `base`. With the
-    # range below, they all lie between 61,100 and 65,500.
+    # Choose `base` so that all of the cluster's ports are above 61,000, where other tests never
+    # take ports and the operating system rarely does. tools/dev/cluster.py uses ports from about
+    # base - 1700 to base + 1000.
     base = random.SystemRandom().randrange(62_800, 64_400)
     with tempfile.TemporaryDirectory() as home:
         environment = dict(os.environ, TALLY_CLUSTER_DIR=home, TALLY_CLUSTER_PORT=str(base))
@@ -1760,8 +1769,10 @@ def test_one_foreign_address_does_not_decide():
 
         # This proxy delivers the increment, but breaks the connection before the answer gets back.
         wall = LastWords(good.ports[1], frames=0)
-        # The client's only other address belongs to a different cluster, so a retry there cannot
-        # help. The client must report that the outcome is unknown.
+        # Give the client two addresses. The first is the proxy, which delivers the increment but
+        # drops the answer. The second is a node of a different cluster, which refuses the client.
+        # So the client cannot find out whether the increment was applied, and must report
+        # "unknown".
         peers = f"1=127.0.0.1:{wall.port},2={foreign.address(1)}"
         began = time.monotonic()
         done = good.ctl("--timeout-ms", "1500", "--json", "inc", "hits", peers=peers, code=4)
@@ -1782,9 +1793,8 @@ def test_one_foreign_address_does_not_decide():
             expect("not belong to cluster" in said and "other" not in said, repr(said))
         expect_within(5, time.monotonic() - began, "eight refusals")
 
-        # `both` lists two nodes. Node 1 is killed here. Node 2 belongs to a different cluster, and
-        # refuses the client. So the increment is never sent, and tallyctl must say that it is safe
-        # to try again.
+        # The client cannot send its increment anywhere: node 1 is down, and node 2 belongs to a
+        # different cluster. Since nothing was sent, tallyctl must say that it is safe to try again.
         good.kill(1)
         done = good.ctl("--timeout-ms", "500", "inc", "hits", peers=both, code=3)
         good.ctl("--timeout-ms", "500", "status", peers=both, code=3)

@@ -251,7 +251,8 @@ def test_libraries_count_through_leader_kills():
             "node-redis": ["node", str(HERE / "clients/node_redis.js")],
         }
         environment = dict(os.environ, NODE_PATH=str(NODE_MODULES))
-        # These files are stop signals: a client sends increments as long as its file exists.
+        # Each client keeps sending increments as long as its file exists. The test deletes the file
+        # to stop the client.
         files = {where: pathlib.Path(home) / f"count-{where}" for where in ("followers", "all")}
         began = {}
         for name, command in libraries.items():
@@ -279,8 +280,9 @@ def test_libraries_count_through_leader_kills():
             cluster.start(killed)
             time.sleep(1)
             if round_number == 1:
-                # The last round kills the current leader, which may be any node. So first stop the
-                # clients "followers", which need their two nodes to stay up.
+                # Some clients know only the two nodes that were followers at the start, and need
+                # these nodes to stay up. Stop those clients now, because the last round kills the
+                # current leader, which may be one of the two.
                 files["followers"].unlink()
                 for (_, where), process in began.items():
                     if where == "followers":

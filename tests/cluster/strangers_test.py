@@ -72,8 +72,9 @@ def test_idle_connections_lock_out_nobody():
             with connect(cluster.redis_ports[leader], "127.0.0.1") as client:
                 client.sendall(b"INCR hits\r\n")
                 expect(client.recv(100) == b":2\r\n", "others can count with Redis clients")
-            # The node could make room for the normal clients because the idle connections came from
-            # another IP address. Now open 300 more from the clients' own address.
+            # So far, the normal clients got in because the node closed idle connections from
+            # another IP address. Now open 300 idle connections from the normal clients' own
+            # address, so that the node cannot tell them apart.
             for connection in occupy(cluster.ports[leader], hello, 300, "127.0.0.1"):
                 stack.enter_context(connection)
             # The normal clients are now locked out, but `tallyctl status` must still work.
@@ -217,9 +218,8 @@ def test_strangers_leave_the_redis_ports_their_sessions():
 
         said = [count(node) for node in cluster.ids]
         expect(said == [b":1\r\n", b":2\r\n", b":3\r\n"], f"{said}")
-        # A node executes the commands of Redis clients in sessions of its own. It must be able to
-        # open these after a restart, although hostile clients have opened as many sessions as they
-        # could.
+        # A restarted node must still be able to serve Redis clients. To do so, it needs to open a
+        # new session, although hostile clients have taken every session that they could get.
         cluster.kill(leader)
         cluster.start(leader)
         cluster.wait_leader()
@@ -311,24 +311,25 @@ def test_a_few_addresses_cannot_take_all_keys():
                         return used
             return 40
 
-        # The cluster accepts 38 idempotency keys for increments. Each client address may use half
-        # of the remaining room, rounded up. So the first address gets 19 of 38 keys, the second 10
-        # of 19, and so on.
+        # To keep one client from taking all idempotency keys, an IP address may take only half of
+        # the free ones, rounded up. At first, 38 are free, so the first address gets 19. That
+        # leaves 19, so the second gets 10. The third gets 5, and the fourth 2.
         taken = [fill(last_byte) for last_byte in range(10, 14)]
         expect(taken == [19, 10, 5, 2], f"{taken}")
         expect(cluster.ctl("inc", "hits", "--once", "mine").stdout == "37\n", "others have room")
         expect(fill(14) == 1, "the last key")
         # There is no room for another idempotency key, so this increment is refused.
         lost = ("inc", "hits", "--once", "lost")
-        # Accept any exit code, because it depends on which node refuses. If a follower passes on
-        # the leader's refusal, it reports "unknown" instead of "not applied", since the leader
-        # might have executed a duplicate of the request.
+        # Accept any exit code. tallyctl reports "not applied" if the node that it contacts refuses
+        # the request. It reports "unknown" if a follower has forwarded the request, because the
+        # network might have delivered a second copy that the leader executed.
         said = cluster.ctl("--timeout-ms", "2000", *lost, code=None).stderr
         expect("keys_full" in said, said)
         cluster.wait_equal()
-        # `tallyctl outcome` stores the key that it asks about, so that a delayed increment with
-        # this key cannot be applied after the answer. This must work even when there is no room
-        # left for the keys of increments.
+        # Ask whether the refused increment was applied. To make sure that the answer stays true,
+        # the cluster puts the increment's idempotency key into its table, marked "reject from now
+        # on". This must succeed although the table is too full for new increments, because a few
+        # slots are reserved for this purpose.
         said = json.loads(cluster.ctl("--json", "outcome", "hits", "--once", "lost", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
         cluster.wait_equal()  # every node checks the limits with its own copy of the keys
@@ -495,9 +496,9 @@ def test_a_forged_entry_is_reported_and_repaired():
         # commit_index, round and sent_at_ns.
         append = (integer(1, term + 1) + integer(2, index) + integer(3, term) +
                   integer(4, index + 1) + integer(5, 1) + integer(6, 2000))
-        # The attacker reuses `hello`, a handshake that the leader sent to the third node. To
-        # address it to the victim instead, append the field wanted_node_id again, with the victim's
-        # id. If a protobuf field occurs twice, the last value wins.
+        # Forge a handshake from the leader to the victim. `hello` is a real one, captured on its
+        # way to the other follower. To change its recipient, append a second wanted_node_id field:
+        # protobuf uses the last value.
         wanted_node_id = 8
         payload = text(1, hello + integer(wanted_node_id, victim))
         head = b"TLNT" + struct.pack("<HHII", 1, 0, len(payload), 0)

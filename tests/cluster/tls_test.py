@@ -229,8 +229,9 @@ def test_certificates_that_are_not_valid():
                                  (foreign / "node2", "unknown ca"), (None, "required")):
             said = talk(cluster, 1, certificate, home)
             expect(why in said, f"{certificate}: '{why}' is not in: {said}")
-        # With a good certificate, the TLS handshake succeeds. The node closes the connection only
-        # because talk() then sends an invalid byte.
+        # Here, "closed" means success: the node has accepted the certificate, and closed the
+        # connection only because talk() sends garbage after the handshake. With a bad certificate,
+        # talk() would return a TLS error instead.
         expect(talk(cluster, 1, home / "node2", home) == "closed", "a good certificate")
 
         # Now tallyctl uses the invalid certificates, and its error messages must explain the
@@ -313,9 +314,9 @@ def test_handshakes_that_stop_half_way():
                 for at in range(300):
                     each = stack.enter_context(
                         socket.create_connection(("127.0.0.1", cluster.ports[1]), timeout=10))
-                    # Every second client sends its whole first handshake message, and the others
-                    # send only 100 bytes of it. Ignore errors, because the node may already have
-                    # closed the connection.
+                    # Half of the clients send the whole first message of the TLS handshake, and the
+                    # other half send only its first 100 bytes. Ignore errors, because the node may
+                    # already have closed the connection.
                     with contextlib.suppress(OSError):
                         each.sendall(hello[:None if at % 2 else 100])
                     strangers.append(each)

@@ -146,11 +146,13 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
-  // The leader refuses the request, because it has no room for the key. The follower that forwarded
-  // the request reports "unknown", since the leader might have executed a duplicate of it.
+  // A follower has forwarded the request, and the leader has refused it because its table of
+  // idempotency keys is full. But the network can deliver a forwarded request twice, and the leader
+  // might execute the other copy. So the follower must answer "unknown".
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
-  // The client must not retry. The answer has a log index, so the table of keys was really full
-  // when that entry was applied. The refusal is not just the guess of an outdated follower.
+  // The client must give up and report "unknown", because the cluster has no room for its
+  // idempotency key. It can trust this refusal: the answer has a log index, so it came through the
+  // log, and not from an outdated follower.
   expect_done(1, Outcome::kUnknown, Reason::kKeysFull);
 }
 

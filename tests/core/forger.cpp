@@ -68,8 +68,8 @@ AppendRequest Forger::append_request(const Raft& receiver) {
   request.sent_at = time(Time());
   request.repair = number(0);
   request.repair_index = near(receiver.log().last_index());
-  // The entries must follow prev_log_index without a gap, because the codec rejects any other
-  // message before it reaches Raft.
+  // Give the entries consecutive indexes, starting right after prev_log_index. The decoder rejects
+  // a message with a gap, so Raft would never see such a message.
   const uint64_t count = std::min(choose(4), UINT64_MAX - prev.index.value());
   for (uint64_t i = 1; i <= count; ++i) {
     Entry entry;

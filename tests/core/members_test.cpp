@@ -78,11 +78,13 @@ TEST(MemberLists, AReportOnlyAddsNodes) {
   // node's own list. So when node 3 says that node 4 is a member, it is ignored.
   lists.add_report(NodeId(3), {LogIndex(9), {{.id = NodeId(4), .directory_id = 44}}});
   EXPECT_TRUE(lists.find(NodeId(4)).empty());
-  // Only a peer's latest report counts. So an empty one withdraws what node 2 has said above.
+  // A peer's new list of members replaces the one that it reported before. Node 2 now reports an
+  // empty list, so its earlier claim about node 3 must be forgotten.
   lists.add_report(NodeId(2), {LogIndex(900), {}});
   EXPECT_FALSE(lists.contains(NodeId(3), 99));
-  // Node 1 has reported that node 3 was a member at log index 9. Once this node's own list of
-  // members reaches index 9 too, the report is no longer newer, and must be ignored.
+  // Node 1 has told this node that node 3 is a member as of log index 9. Now this node gets entry 9
+  // itself, and the entry does not list node 3. The node must believe its own log, and ignore what
+  // node 1 said.
   lists.set_own({LogIndex(9), {{.id = NodeId(1)}}});
   EXPECT_TRUE(lists.find(NodeId(3)).empty());
 }
@@ -223,8 +225,9 @@ TEST_F(RaftMembers, DuringAChangeAnElectionNeedsBothQuorums) {
   group.isolate(4);
   group.isolate(5);
   group.run(10s);
-  // Nodes 2 and 3 are a majority of the old voters. But their logs already contain the change, so
-  // they also need a majority of the new voters.
+  // Nodes 2 and 3 must not be able to elect a leader. They know that the voters are changing from
+  // {1, 2, 3} to {1, 4, 5}, so a candidate needs a majority of both sets. They have a majority only
+  // of the old set.
   EXPECT_EQ(group.leader(), 0u);
   group.heal();
   group.run(10s);
@@ -348,16 +351,17 @@ TEST_F(RaftMembers, ARemovedLeaderHandsOverToANodeThatCanWin) {
   EXPECT_NE(group.leader(), 0u);
 }
 
-// When a follower asks for a read index, the leader may reply at once only if the two of them form
-// a quorum. Otherwise, a quorum must first confirm its leadership (§6.4 of the Raft thesis).
+// A leader must know that a quorum still follows it before it tells a follower which log index is
+// safe for reads (§6.4 of the Raft thesis). With three voters, the leader and the asking follower
+// are already a quorum, so the leader can reply at once. With four voters, it cannot.
 TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   const uint64_t term = group.term(1);
   const auto index_for = [&](NodeNumber from, uint64_t its_term) {
     return group.raft(1).read_index_for(NodeId(from), Term(its_term)).value();
   };
-  // A follower's request for a read index shows that it accepts the leader only if the request
-  // carries the leader's term. With any other term, the leader cannot reply yet, and index_for()
-  // returns 0.
+  // A follower asks the leader up to which log index it must apply entries before serving a read.
+  // The leader may answer at once only if the follower is in the same term, and so still follows
+  // it. Otherwise, index_for() returns 0.
   EXPECT_EQ(index_for(2, term), group.commit(1));
   EXPECT_EQ(index_for(2, term - 1), 0u);
   EXPECT_EQ(index_for(2, term + 1), 0u);
@@ -369,16 +373,18 @@ TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   EXPECT_EQ(index_for(2, term), 0u) << "from now on, three of four nodes are needed, too";
   group.run(500ms);
   EXPECT_EQ(index_for(2, term), 0u);
-  // The voters change from n1..n4 to n2 and n3. When n2 asks the leader n1 for a read index, these
-  // two are not a majority of the new voters. So index_for() must return 0 ("no answer yet").
+  // Change the voters to n2 and n3. The leader n1 and the asking follower n2 are not a majority of
+  // the new voters, because only n2 counts. So index_for() must return 0 ("no answer yet").
   ASSERT_EQ(group.change_members(1, members_of({2, 3})), "");
   EXPECT_EQ(index_for(2, term), 0u);
 }
 
-// A node that is losing its vote may still be needed as the leader (§4.2.2 of the Raft thesis).
+// A node that is being removed from the voters may still have to become the leader, to commit its
+// own removal (§4.2.2 of the Raft thesis).
 TEST_F(RaftMembers, ARemovedVoterCanLeadUntilTheChangeIsCommitted) {
   change({1, 2});
-  // In a group of two, node 1 gives up its vote. This change takes two log entries.
+  // Turn node 1 into a non-voter (written as -1), which leaves node 2 as the only voter. This takes
+  // two log entries: one begins the joint consensus, and one ends it.
   ASSERT_EQ(group.change_members(1, members_of({-1, 2})), "");
   group.deliver(1, 2);
   group.deliver(2, 1);
@@ -387,8 +393,9 @@ TEST_F(RaftMembers, ARemovedVoterCanLeadUntilTheChangeIsCommitted) {
   // Node 1 restarts before node 2 has the second entry.
   group.drop(1, 2);
   group.restart(1);
-  // Node 2 cannot be elected yet, because its log is shorter than node 1's. So node 1 must lead
-  // once more, commit the change that takes away its own vote, and then let node 2 take over.
+  // Only node 1 can win the election, because node 2's log is shorter. So node 1 must lead once
+  // more, although it is being removed from the voters. It commits its removal, and then node 2
+  // takes over.
   group.run(10s);
   EXPECT_EQ(group.leader(), 2u);
   EXPECT_EQ(members(2), Members(members_of({-1, 2})));
@@ -443,8 +450,9 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
       media.hard_state.term, {last.index, last.term, last.log_time}, members(3), {.id = NodeId(3)});
   media.hard_state = formed.hard_state;
   media.entries.insert(media.entries.end(), formed.entries.begin(), formed.entries.end());
-  // Continue in a second test cluster. Node 3 never received the committed entry "lost", and the
-  // first cluster would report this expected loss as a bug.
+  // A RaftCluster reports a bug if a committed entry ever disappears. Here that happens on purpose:
+  // node 3 was isolated when the entry "lost" was committed, and now continues without the other
+  // nodes. So use a new RaftCluster, which has never seen that entry.
   RaftCluster next({.node_count = 5, .voter_count = 3});
   next.crash(1);
   next.crash(2);
@@ -467,13 +475,14 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   // would have refused them if they broke the rules for changing members.
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
-  // Node 1 was thought to be lost for ever, but comes back after 100 more elections in the old
-  // group. Its messages must not disturb the group that node 3 has formed without it.
+  // Node 3 has formed a new group without node 1, which was believed to be dead. Now node 1 comes
+  // back, and sends a message with a term 100 higher than before. This must not disturb the new
+  // group.
   AppendRequest late;
   late.term = Term(group.term(1) + 100);
   next.inject({endpoint_of(NodeId(1)), endpoint_of(NodeId(3)), late});
-  // Node 3 must refuse node 1's message as outdated. Node 1's term has risen by 100, but node 3
-  // skipped 1000 terms when it formed the new group.
+  // Node 3 must refuse node 1's message, because its term is too old. Node 3 raised its own term by
+  // 1000 when it formed the new group, and node 1's term has risen by only 100.
   EXPECT_EQ(next.noted(3, NoteKind::append_refused_stale_term), 1u);
   EXPECT_EQ(next.leader(), 3u);
   EXPECT_EQ(next.violation(), "");

@@ -503,14 +503,16 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   };
   add_once(1);
   expect_answer(1, Outcome::kOk, Reason::kNone);
-  // The table is now full, so the leader refuses a request with a new key.
+  // In this test, the node can store only one idempotency key. The first request has taken that
+  // slot, so the leader refuses a request with a different key.
   add_once(2);
   expect_answer(2, Outcome::kNotApplied, Reason::kKeysFull);
   pass(config_.raft.heartbeat_interval);
   add_once(3);
   expect_answer(3, Outcome::kOk, Reason::kNone);
 
-  // The node becomes a follower. Its table of keys is still full, so it refuses a new key.
+  // The node becomes a follower. It still has no room for another idempotency key, so it must
+  // refuse a request with a new key.
   follow(2, 2);
   request(4, ExecuteOnceRequest{
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
@@ -640,8 +642,9 @@ TEST_F(NodeTest, ADamagedNodeThatIsAloneIsNotToldToWaitForOthers) {
   }
 }
 
-// An idle node makes one extra, empty write to its log, which proves that the previous write was
-// completed. This helps the node to detect disk damage after a restart.
+// If the last write in the log is corrupt, a restarting node assumes that a crash interrupted it,
+// and drops it. That would be wrong if the write was complete and the disk damaged it later. So an
+// idle node "seals" its log with an empty write, and the real data is no longer last.
 TEST_F(NodeTest, AnIdleLogIsSealed) {
   lead_with_session();
   increment(1);
@@ -652,9 +655,9 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
     pass(config_.raft.heartbeat_interval);
     keep_leading();
     if (storage_.in_flight_) sync();
-    // After ten idle heartbeats, the node must add one empty write to its log. Otherwise, a restart
-    // would mistake damage to the last real write for a write that a crash interrupted, and
-    // silently drop it.
+    // After ten idle heartbeats, the node must add one empty write to its log, as proof that the
+    // previous write was completed. Without this proof, a restart would mistake damaged data for an
+    // unfinished write, and silently drop it.
     EXPECT_EQ(count(), i < 9 ? 1u : 2u) << i;
   }
   EXPECT_TRUE(storage_.writes_.back().entries.empty());
@@ -684,7 +687,8 @@ TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   sync_all();
   const AppendReply stored = *last_to<AppendReply>(3);
   EXPECT_EQ(stored.match_index, LogIndex(1));
-  // The node gives each repair an id, and sends it with its acknowledgements.
+  // The node is repairing its damaged log with entries from the leader. Its reply must contain a
+  // nonzero id for this repair.
   EXPECT_NE(stored.repair, 0u);
 
   // Build a heartbeat that tells the damaged node up to which index it must refill its log. The
@@ -818,8 +822,9 @@ TEST_F(NodeTest, AReadIndexCoversAllThatWasAnsweredBefore) {
   EXPECT_EQ(answer(2)->index, LogIndex(3));
 }
 
-// A follower that asks for a read index thereby confirms that it accepts the leader. In a group of
-// three, these two nodes are a quorum, so the leader can answer at once.
+// To serve a read, a follower asks the leader for the commit index. The leader may answer only if a
+// majority still accepts it as leader. But the question itself shows that this follower does.
+// Leader plus follower make two of three nodes, so the leader can answer at once.
 TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   lead_with_session();
   // Node 2 wants to serve a read, and asks how much of the log it must apply first.
@@ -828,8 +833,9 @@ TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 5u);
   EXPECT_EQ(last_to<ClientResponse>(2)->index, LogIndex(2));
   EXPECT_EQ(last_to<ClientResponse>(2)->term, Term(1));
-  // A follower with a damaged log may have forgotten a vote for a newer leader, so it asks for the
-  // read index with term 0. The leader must not count such a request as proof that it still leads.
+  // The term in a ReadIndexRequest is the follower's promise: "I have not voted in any later term."
+  // A follower with a damaged log may have forgotten a vote, so it sends term 0, which promises
+  // nothing. The leader must not take such a request as proof that it is still the leader.
   network_.sent_.clear();
   receive(2, ClientRequest{6, true, /*forwarded=*/true, ReadIndexRequest{Term(0)}});
   EXPECT_EQ(last_to<ClientResponse>(2), nullptr);
@@ -1022,8 +1028,8 @@ TEST_F(NodeTest, AFollowerPassesARequestOnAndTheAnswerBack) {
   EXPECT_EQ(node_->waiting_count(), 0u);
 }
 
-// A follower must not wait for the next heartbeat to learn the commit index that a read needs,
-// because that would delay the client.
+// A follower needs the leader's current commit index to give an up-to-date answer to a read. It
+// must ask the leader right away, because waiting for the next heartbeat would delay the client.
 TEST_F(NodeTest, AFollowerAnswersReadsWithoutWaitingForAHeartbeat) {
   start();
   follow(2);
@@ -1101,7 +1107,8 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   follow(2);
   append_and_commit(1, 1);
   apply_all();
-  // Sends a read whose token consists of `term` and `index`.
+  // Sends a read that the node may answer only after it has applied the log entry with this `term`
+  // and `index`.
   const auto read = [&](uint64_t id, uint64_t term, uint64_t index) {
     request(id, QueryRequest{get_query("hits"), {Term(term), LogIndex(index)}});
   };
@@ -1109,9 +1116,9 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   expect_answer(1, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(1)->age, kAgeUnknown);
   EXPECT_EQ(last_to<ClientRequest>(2), nullptr);
-  // This read demands a state that includes entry 2 of term 1, which the node does not have yet. To
-  // find out whether such an entry exists, the node must ask the leader how far the log is
-  // committed.
+  // The client wants an answer that reflects entry 2 of term 1, but the node does not have this
+  // entry yet. The entry might not exist at all, so the node must ask the leader for the commit
+  // index to find out.
   read(2, 1, 2);
   ASSERT_NE(last_to<ClientRequest>(2), nullptr);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 2));
@@ -1119,8 +1126,9 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   append_and_commit(2, 2);
   expect_answer(2, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(2)->age, Duration(0));
-  // Read 3 demands a state that includes entry 1 of term 9, but entry 1 has another term. This can
-  // happen if the client got the term and the index from a different group.
+  // This client asks the node to answer only after applying entry 1 of term 9. There is no such
+  // entry, because entry 1 has term 1. The client may have got these numbers from a different Raft
+  // group.
   read(3, 9, 1);
   // Entry 7 does not exist at all.
   read(4, 1, 7);
@@ -1198,9 +1206,9 @@ TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
     const uint64_t passed = last_to<ClientRequest>(3)->request_id;
     receive(3,
             ClientResponse{.request_id = passed, .outcome = Outcome::kRejected, .reason = reason});
-    // kRefused means that the counter would go out of bounds. The session stores this answer, so a
-    // duplicate of the request fails too. Only for this reason may the follower report "rejected"
-    // instead of "unknown".
+    // The follower may report "rejected" only for kRefused, which means that the counter would go
+    // out of bounds. The leader remembers that answer in the session, so a duplicate of the request
+    // fails too. In the other cases, a duplicate may have succeeded, so the outcome is "unknown".
     const bool of_request = reason == Reason::kRefused;
     expect_answer(id, of_request ? Outcome::kRejected : Outcome::kUnknown, reason);
   }
@@ -1718,7 +1726,8 @@ TEST_F(NodeTest, AFollowerWhoseStateIsReadAppliesAtOnce) {
   follow(2);
   append_and_commit(1, 0);
   sync();
-  // This request means that the client is about to read the follower's state.
+  // Before a client reads a follower's state, it sends a ReadIndexRequest to learn which log
+  // entries the follower must apply first. Send this request, so that the follower expects a read.
   request(7, ReadIndexRequest{});
   const auto* asked = last_to<ClientRequest>(2);
   ASSERT_NE(asked, nullptr);

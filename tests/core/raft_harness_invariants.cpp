@@ -145,9 +145,9 @@ void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
     return fail(fmt::format("{}: committed up to {}, but not what others did", who, commit));
   }
   if (commit <= committed_.size()) return;
-  // No node has committed this far before, so this node must be the leader. But a leader can commit
-  // and then step down in a single step. So also accept a node that was still the leader at the
-  // previous check.
+  // A follower only learns of commits from a leader, so it can never be the first to commit an
+  // entry. This node is the first, so it must be the leader, or must have just stepped down.
+  // `seen.leader` says whether it was the leader at the previous check.
   if (!raft.is_leader() && !seen.leader) fail(who + ": a follower commits what no leader has");
   // A leader never commits an entry of an older term merely because a quorum stores it (§3.6.2 of
   // the Raft thesis).

@@ -23,7 +23,8 @@ struct Media {
   std::vector<Entry> entries;  // entries[i] has the index i + 1
 };
 
-// Sees all nodes and their disks at the same time.
+// Checks that the nodes in a test never break Raft's safety rules. To do so, it watches all nodes
+// and their disks at once.
 class RaftInvariants {
  public:
   // Called when a node starts or restarts. The checks need to know this, because a restart resets

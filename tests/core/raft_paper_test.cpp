@@ -523,8 +523,8 @@ TEST_F(RaftPaper, TheServerWithTheHighestPriorityTakesOverOnceItHasCaughtUp) {
   EXPECT_EQ(three.violation(), "");
 }
 
-// Clients have to wait while the leader tries to hand over. So if the preferred node cannot win an
-// election, the leader must not try too often.
+// A leader tries to transfer leadership to a node with a higher priority, and clients must wait
+// during each attempt. If that node cannot win an election, the leader must not try too often.
 TEST_F(RaftPaper, APriorityThatCannotBeMetDisturbsLittle) {
   five.elect(1);
   // Cut all links except those of n1, so that only n1 can win an election.
@@ -533,7 +533,8 @@ TEST_F(RaftPaper, APriorityThatCannotBeMetDisturbsLittle) {
       if (a != b) five.cut(a, b);
     }
   }
-  // n1 will keep handing over to n5, which has a higher priority but never gets enough votes.
+  // Give n5 the highest priority, so that n1 keeps trying to make n5 the leader. Every attempt
+  // fails, because n5 can reach only n1, and so cannot get a majority.
   five.set_priority(5, 5);
   // Propose fewer entries in builds with sanitizers. The harness checks the logs of all nodes after
   // each event, and sanitizers make this very slow.
@@ -906,8 +907,8 @@ TEST_F(RaftPaper, ALeaderWithASlowDiskStepsDown) {
   EXPECT_EQ(three.role(1), Role::kFollower);
 }
 
-// ---- Not in Ongaro's thesis: followers that are told of the leader's crash elect a new leader
-// without waiting for an election timeout
+// ---- Fast failover (not in Ongaro's thesis): when followers learn that the leader has crashed,
+// they elect a new one without waiting for an election timeout
 
 TEST_F(RaftPaper, FollowersReplaceALeaderThatIsGoneWithoutATimeout) {
   five.elect(1);
@@ -1022,7 +1023,9 @@ TEST_F(RaftPaper, AfterATransferTheNewLeaderNeedNotWaitForALease) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
-// After a failed handover, the leader must not rely on a lease for the rest of its term.
+// A lease lets a leader answer reads without asking its followers. Once the leader has asked
+// another node to take over, it must not use a lease again in this term, even if the handover seems
+// to have failed.
 TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);

@@ -99,7 +99,8 @@ struct Action {
 struct Actions {
   std::vector<Action> list;
   size_t chunk = 0;  // how many actions the last attempt removed; 0 at the start
-  // The position of the last removed part. smaller() tries its next removal here.
+  // To find a minimal failing test case, smaller() repeatedly cuts actions out of the list. `at` is
+  // the position of the last cut, so that the search need not start over from the beginning.
   size_t at = 0;
 };
 
@@ -116,8 +117,9 @@ void showValue(const Actions& actions, std::ostream& out) {
 rc::Seq<Actions> smaller(const Actions& actions) {
   std::vector<std::pair<size_t, size_t>> cuts;  // size and position of the part to remove
   const size_t size = actions.list.size();
-  // Continue where the last successful removal was. rapidcheck's built-in method would start from
-  // the beginning each time, which is too slow.
+  // We shorten a failing test case by cutting actions out of it. `actions.at` is the position of
+  // the last cut after which the test still failed, so continue there. rapidcheck's default is to
+  // start over after every cut, which is too slow.
   size_t at = actions.at;
   for (size_t chunk = actions.chunk == 0 ? (size + 1) / 2 : actions.chunk; chunk > 0; chunk /= 2) {
     for (; at < size; at += chunk) cuts.emplace_back(chunk, at);
@@ -187,9 +189,8 @@ class World {
       cluster_.start(i);
       cluster_.sync_at_once(i);
     }
-    // Give the group 24 s, which is at least twelve election timeouts, to settle on a leader. It
-    // may need several elections: votes can split, and pre-votes that were granted earlier can
-    // still start an election that unseats a new leader.
+    // Give the group 24 s (at least twelve election timeouts) to settle on a leader. One election
+    // may not be enough: the vote can split, or a late candidate can unseat the new leader.
     cluster_.run(24s);
     if (!cluster_.violation().empty()) return cluster_.violation();
     if (!serves()) return "no leader long after all is well again";

@@ -122,15 +122,16 @@ RC_GTEST_PROP(RecordProperty, AnyBytesAreSafe, (const std::string& bytes)) {
 TEST(Record, ExampleInReadme) { EXPECT_EQ(readme_example("record"), hex_of(one_record("hits+5"))); }
 
 #ifndef TALLY_SANITIZED
-// Small Bytes values share memory blocks, and a block is freed only when all its values are gone.
-// Short-lived data needs separate blocks, or one log entry could keep many dead values in memory.
+// Short-lived values must not share a memory block with log entries. A block is freed only when all
+// its values are gone, so one long-lived entry would keep the whole block allocated.
 TEST(Bytes, WhatPassesDoesNotLieBesideWhatStays) {
   std::vector<Bytes> log;
   const void* passing = nullptr;
   size_t apart = 0;
   for (int i = 0; i < 1000; ++i) {
-    // Allocate a short-lived value before each log entry, as a node does for the name in a request.
-    // These values must not end up between the entries in memory.
+    // Alternate between short-lived values and log entries, as a real node does. They must go into
+    // separate memory blocks, or the log entries would keep the memory of the short-lived values
+    // from being freed.
     passing = Bytes::passing(std::string(200, 'x')).view().data();
     log.emplace_back(Bytes("an entry"));
     ASSERT_NE(passing, log.back().view().data());

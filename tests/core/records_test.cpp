@@ -1,4 +1,5 @@
-// Tests the state machine of labelled records. tests/core/selector_test.cpp tests the selectors.
+// Tests the state machine that stores records, each with a name and labels such as env=prod. The
+// queries that select records by their labels are tested in tests/core/selector_test.cpp.
 #include "core/records/records.h"
 
 #include <fmt/format.h>

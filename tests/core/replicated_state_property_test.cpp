@@ -24,8 +24,9 @@ struct Step {
   uint64_t count_max = 0;  // for kOpen and kAddOnce
   uint64_t key = 0;        // only for kAddOnce
   uint64_t origin = 0;     // only for kAddOnce
-  // The arguments of a kAdd, kClose or kAddOnce command. `request.session` is not a real session
-  // id: 0 selects the newest session, 1 the one before it, and so on.
+  // The arguments of a kAdd, kClose or kAddOnce command. Here, `request.session` counts back from
+  // the newest session instead of holding an id: 0 is the newest, 1 is the one before it, and so
+  // on.
   SessionIncrement request;
 };
 
@@ -143,8 +144,9 @@ class Model {
       const bool was_question = each.second.done.result.reason == Reason::kNeverApplied;
       return each.second.origin == step.origin && was_question == step.request.asks;
     }));
-    // A client address may store another key only while it has fewer keys than the table has free
-    // places. In an empty table for 16 keys, it thus gets 8, and leaves the rest for others.
+    // One client address must not fill the whole table of idempotency keys. It may add a key only
+    // while it holds fewer keys than there are free slots, so it gets at most about half of the
+    // table.
     return step.origin == 0 ||
            held < std::min<uint64_t>(step.count_max - keys_.size(), kOriginKeyCountMax);
   }

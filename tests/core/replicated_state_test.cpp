@@ -196,8 +196,10 @@ TEST_F(ReplicatedStateTest, AnAnswerBelongsToOneCommand) {
   const SessionId session = opened();
   // An attacker sends a command with the client's next sequence number.
   const Result first = add(session, 1, 0, 1, "junk");
-  // An attacker has already used sequence number 1 for another command. The client's increment must
-  // not get that command's stored "OK", or it would seem to succeed without being executed.
+  // A session stores the answer for each sequence number, and repeats it when a client retries.
+  // Here an attacker has used the client's session to send a different command as number 1. The
+  // client's own increment must be rejected. Repeating the stored "OK" would report success for an
+  // increment that never ran.
   EXPECT_EQ(add(session, 1, 5), rejected(Reason::kOtherCommand)) << "another counter";
   EXPECT_EQ(add(session, 1, 5, 1, "junk"), rejected(Reason::kOtherCommand)) << "another delta";
   EXPECT_EQ(add_within(session, 1, 0, 0, 9), rejected(Reason::kOtherCommand)) << "other bounds";
@@ -336,9 +338,9 @@ TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 2), ok(1));
   EXPECT_EQ(add_once({0, 2}, {.delta = 1}, 1000, 2), ok(2));
   now_ = 11;
-  // Reuse the expired key while the table is over its limit. The node must not delete the key and
-  // then refuse the command for lack of room, because it would lose its only record that the first
-  // increment happened.
+  // Reusing an expired idempotency key must succeed even though the table of keys is full. If the
+  // node deleted the old key and then found no room for the new one, it would forget that the first
+  // increment ever happened.
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 1), ok(3)) << "the limit is lower now";
 }
 
@@ -537,8 +539,9 @@ class StateHashTest : public ReplicatedStateTest {
   // These tests compare two states, but commands always go to `state_`. Swapping it with `other_`
   // lets a test send commands to the second state.
   void swap() { std::swap(state_, other_); }
-  // Removes unrelated differences between the two states. They would change the hash, and so hide
-  // whether the change under test affects it.
+  // The tests change two copies of the state in different ways, and then compare their hashes. But
+  // the hash also covers side effects, such as the answers stored for retries. This function makes
+  // these side effects equal in both copies, so that only the change under test matters.
   void forget_answers() {
     for (int i = 0; i < 2; ++i) {
       // Bring both states to the same log index.

@@ -1,4 +1,5 @@
-// Tests selectors: they must accept the same texts as Kubernetes, and select the same records.
+// Tests label selectors, which are filters such as "env=prod". They must have the same syntax as in
+// Kubernetes, and match the same records.
 #include "core/records/selector.h"
 
 #include <fmt/format.h>

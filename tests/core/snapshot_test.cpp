@@ -109,8 +109,8 @@ RC_GTEST_PROP(Snapshot, EqualsThePrefixAndTheLogGoesOnFromIt, ()) {
     SnapshotReader reader(state, piece_bytes);
     bool last = false;
     while (!last) {
-      // Build the next piece of the snapshot bit by bit, with up to `parts` calls of fill(). Apply
-      // a log entry between the calls.
+      // Build the next piece of the snapshot in small steps. Apply a log entry after each step, so
+      // that the state changes while the snapshot is being taken.
       for (size_t part = 0; part < parts; ++part) {
         if (reader.fill(work_bytes)) break;
         if (next < count) state.apply(entries[next++]);

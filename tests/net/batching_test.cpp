@@ -54,8 +54,9 @@ TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
   // While the leader commits a batch, it pauses reading from its clients, so that their requests
   // pile up into a larger batch. deaf_until() is the end of this pause.
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
-  // The log grows from 110 to 115 entries, but not through client requests (`heard` is false). So
-  // the leader must not extend the time for which it stops reading from its clients.
+  // After it reads client requests, the leader pauses reading, so that the next requests pile up
+  // into a larger batch. Here the log grows without any client request (`heard` is false), so the
+  // pause must not be extended.
   turn(microseconds(300), 115, 105, /*heard=*/false);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.keeps());
@@ -113,8 +114,9 @@ TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
                        .applied_count = applied_count});
   };
   turn_with(101, 100, 5000);
-  // Committing one entry applies 40 commands (the total rises from 5000 to 5040). Their 40 clients
-  // will probably send again soon, so the leader must wait for 40 requests to batch them.
+  // One log entry with 40 commands is committed, so the number of applied commands rises from 5000
+  // to 5040. The 40 clients will probably send again soon. To put them into one batch, the leader
+  // must wait for 40 requests, not just one.
   turn_with(101, 101, 5040);
   ASSERT_TRUE(batching_.keeps());
   EXPECT_FALSE(batching_.is_over(kStart - microseconds(1), 39));
@@ -137,8 +139,9 @@ TEST_F(BatchingTest, WaitsForFewConnectionsOnly) {
   EXPECT_TRUE(batching_.keeps());
 }
 
-// After a commit, the leader normally waits for the next requests of the clients that it has just
-// answered. If it has answered nobody, it must not wait.
+// After a commit, the leader normally waits for the clients that it has just answered to send
+// again, so that it can batch their requests. If it has answered no client, there is nobody to wait
+// for.
 TEST_F(BatchingTest, WaitsForNobodyWhenNobodyWasAnswered) {
   turn(microseconds(0), 200, 100);
   // The leader commits entries, but answers no client (the last argument is 0). This happens, for

@@ -46,19 +46,20 @@ TEST_F(ClientSlotsTest, OneAddressMayUseAllSlots) {
 TEST_F(ClientSlotsTest, OthersGetAPlaceFromTheAddressWithTheMost) {
   for (const uint64_t client : {1u, 2u, 3u, 4u}) come(client, 7);
   slots_.touch(clients_.at(1));
-  // Address 7 now holds all four connection slots. A new client gets in only if taking a slot from
-  // another address makes the shares more even.
+  // All four connection slots are taken by clients from one IP address (7). A client from another
+  // address (8) must still get in, by taking over one of these slots.
   EXPECT_TRUE(come(5, 8));
   EXPECT_EQ(displaced_, 2u) << "the client that has been silent for longest";
   EXPECT_TRUE(come(6, 9));
   EXPECT_EQ(displaced_, 3u);
-  // Address 8 holds one connection slot, and address 7 holds two. A second client from address 8 is
-  // refused: giving it a slot of address 7 would only turn 1:2 into 2:1.
+  // A second client from IP address 8 is refused. All connection slots are taken, and address 7 has
+  // only one more than address 8. Moving a slot from 7 to 8 would be no fairer.
   EXPECT_FALSE(come(7, 8));
   // Address 7 already has the most slots.
   EXPECT_FALSE(come(7, 7));
-  // Client 7 now tries from a new address, 10. It gets the slot of client 4, whose address is the
-  // only one with two slots.
+  // The server is full, but this client comes from an IP address (10) that has no connection yet.
+  // So the server makes room by closing a connection of the address that has the most. That
+  // connection belongs to client 4.
   EXPECT_TRUE(come(7, 10));
   EXPECT_EQ(displaced_, 4u);
   EXPECT_FALSE(come(8, 11)) << "each of the four addresses has one slot";

@@ -49,8 +49,9 @@ TEST_F(HeldSessionsTest, RequestsWithoutAnAnswerCount) {
 
 // HeldSessions must forget ended sessions, or its memory would grow with every client address.
 TEST_F(HeldSessionsTest, ManyAddressesComeAndGo) {
-  // HeldSessions normally looks for an address's ended sessions only when that address reaches its
-  // limit. Here, no address does: each opens one session, which then ends.
+  // Each of 10,000 client addresses opens one session, which then ends. No address reaches its
+  // session limit, which is what normally triggers a cleanup. HeldSessions must forget these
+  // sessions anyway.
   for (uint64_t origin = 1; origin <= 10'000; ++origin) {
     EXPECT_TRUE(open(origin));
     open_.clear();

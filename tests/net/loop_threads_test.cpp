@@ -37,7 +37,8 @@ TEST(LoopThreads, KeepsTheLoopOnOneThreadWhileNobodyIsAwayLong) {
 TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
   constexpr milliseconds kPatience(5);
   LoopThreads threads(kPatience);
-  // How often the event loop has run since the other thread took over.
+  // When the first thread blocks, a second thread takes over the event loop. This counts the
+  // iterations that the second thread runs.
   std::atomic<int> others = 0;
   std::atomic<bool> back = false;
   bool went = false;
@@ -59,15 +60,15 @@ TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
         });
         EXPECT_FALSE(kept);
         back = true;
-        // Returning false would normally end the event loop. Here it has no effect, because a
-        // second thread took over the loop while this thread was blocked.
+        // Returning false normally ends the event loop. But while this thread was blocked, another
+        // thread started running the loop in its place, so this thread's return value is ignored.
         return false;
       }
     } else {
       EXPECT_NE(std::this_thread::get_id(), stuck);
       if (others == 0) taken_over = monotonic_now();
-      // The first thread stays blocked until this second thread has run the event loop three times.
-      // Until then, the second thread must not block, or no thread would be left to run the loop.
+      // During these first three iterations, the other thread is still blocked. So this thread must
+      // not be allowed to block too, or no thread would be left to run the event loop.
       if (others < 3) {
         EXPECT_FALSE(threads.may_block());
       }

@@ -187,8 +187,9 @@ TEST_F(NodeFileTest, ANewNodeAcceptsEveryPeerUntilItIsAMember) {
   EXPECT_FALSE(file.accepts(NodeId(3), 0x44, /*peer_was_added=*/true));
 }
 
-// The "batch" line of the NODE file records how far the node has written its log. A file without
-// this line must be rejected, or a node that has lost its log would look like a new node.
+// A NODE file without its "batch" line must be rejected. That line shows that the node has written
+// to its log before. Without it, a node that has lost its log would look like a new node that never
+// had one.
 TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
   std::string text = read();
   // This line says that the node has written at least 5 batches to its log.
@@ -212,8 +213,9 @@ TEST_F(NodeFileTest, ANodeThatWasLeftBehindIsRecognisedByItsDirectory) {
   ASSERT_EQ(again.load(directory_), "");
   EXPECT_TRUE(again.has_left(0x4711));
   EXPECT_FALSE(again.has_left(0x4712));
-  // The new member reuses the node id 3. So the survivor must recognise the removed node by the
-  // random id of its data directory.
+  // The removed node and its replacement both have node id 3, so only the random ids of their data
+  // directories tell them apart. Accept the replacement (0x4712), and refuse the removed node
+  // (0x4711).
   EXPECT_TRUE(again.accepts(NodeId(3), 0x4712, /*peer_was_added=*/true));
   EXPECT_FALSE(again.accepts(NodeId(3), 0x4711, /*peer_was_added=*/false));
 }

@@ -292,7 +292,8 @@ TEST_F(TransportTest, NodesWithCertificatesReachEachOther) {
   TestNode two(loop_, 2, {"good/node2"});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   EXPECT_FALSE(one.peer().without_tls() || two.peer().without_tls());
-  // Unknown IP addresses share one time budget for TLS handshakes. Use it up.
+  // A node spends only a limited time on TLS handshakes with unknown IP addresses. Pretend that one
+  // such address has used up all of this time.
   const Origin stranger(1);
   one.credentials().spend_handshake_time(stranger, std::chrono::seconds(1));
   EXPECT_FALSE(one.credentials().has_handshake_time(stranger));
@@ -326,8 +327,9 @@ TEST_F(TransportTest, AFalseReportDoesNotSeparateHonestNodes) {
 // Node 4 is a new member, but node 1 knows this only from its peers, and not yet from its own log.
 // Node 1 must let node 4 connect, even if one peer reports a false identity for node 4.
 TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
-  // Node 1 recognises a member by the id of the member's data directory, and must learn this id
-  // from its peers. The honest peer reports the right id.
+  // Each node's data directory has a unique id, by which other nodes recognise the node. Node 1 has
+  // to learn node 4's id from two peers, one honest and one lying. This is what the honest peer
+  // reports.
   const std::vector<Member> real = {{.id = NodeId(4), .directory_id = 4, .address = address_of(4)}};
   // The liar reports a wrong id for node 4, and also invents many more members.
   std::vector<Member> invented;
@@ -398,14 +400,17 @@ TEST_F(TransportTest, APeerCannotInventABatchNumber) {
   }
 }
 
-// Nodes tell each other how many batches they have written to their logs, to detect lost data.
+// Each node tells its peers how many writes it has made to its log. If it later restarts with fewer
+// writes than its peers remember, it knows that it has lost data.
 TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   TestNode one(loop_, 1, {});
   TestNode two(loop_, 2, {});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   one.transport().tell_progress(70);
   run({&one, &two}, [&] { return two.file().peer_batch(1).number == 70; });
-  // Node 1 restarts as if with an older copy of its data directory, which has no batches.
+  // Node 1 has told node 2 about 70 writes (batches) to its log, but has never saved this count. So
+  // after the restart its count is 0, just as if someone had restored an old copy of its data
+  // directory.
   one.restart();
   EXPECT_EQ(one.file().batch(), 0u);
   run({&one, &two}, [&] { return one.peer().connected(); });

@@ -165,8 +165,9 @@ TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
   Capsule old = parted_at(whole, first_fault + 1);
   old.clear_marks();
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);
-  // Let the replay differ from the saved run only after the next stored hash (one per 64 events).
-  // That hash proves that the runs were equal up to the first fault, so the bug counts as gone.
+  // An old file has one hash per 64 events. Suppose that the first fault is event 150. If the hash
+  // at event 192 still matches, the replay has certainly faced the same fault as the saved run.
+  // Since the replay passes, the bug then counts as fixed.
   old = parted_at(whole, (first_fault / 64 + 1) * 64 + 1);
   old.clear_marks();
   EXPECT_EQ(replay(old, result), ReplayOutcome::kGone);

@@ -106,7 +106,9 @@ class ForeignSystem : public testing::Test {
     result_ = run(spec_);
     return result_.violation ? result_.violation->clause : to_string(result_.verdict);
   }
-  // Like verdict(), for a cluster in which n3 misbehaves as `mistake` says.
+  // Tests use this to see whether the simulator notices a buggy node. It runs a cluster of fake
+  // nodes, and applies `mistake` to node 3. It returns the description of the broken rule, or the
+  // run's verdict (such as "ok") if no rule was broken.
   std::string verdict_of_mistake(const Puppet::Act& mistake) {
     return verdict([=](Puppet& node) {
       // All nodes report n1 as the leader of term 2.
@@ -203,8 +205,8 @@ TEST_F(ForeignSystem, NodesMustServeWhenTheFaultsAreOver) {
 // After the faults, the nodes must serve clients again within a deadline. If the leader still has a
 // backlog of requests, the simulator must extend the deadline, but only once.
 TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
-  // Returns a script for a fake node that is too busy with old requests to answer clients until
-  // step `end`. (A backlog like this occurred in the run with the seed 273007720.)
+  // Makes a fake node act as if it were busy with old requests: it serves no clients until the time
+  // `end`, in units of 100 ms.
   const auto is_busy_until = [](int end) {
     return [end](Puppet& node) {
       const bool is_busy = node.act_count > 10 && node.act_count < end;
@@ -216,16 +218,17 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
       status.last_index = status.durable_index = status.commit_index + (is_busy ? 1 : 0);
     };
   };
-  // Nodes must answer clients within 10 s of the run's start, but a backlog of requests earns them
-  // about 8 s more. So nodes whose backlog lasts 13 s (130 steps of 100 ms) pass.
+  // Nodes that are busy with old requests for 13 s (130 * 100 ms) must pass, because the simulator
+  // extends their deadline for serving clients from 10 s to about 18 s.
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
   // A backlog that lasts 25 s (250 steps of 100 ms) is a failure, because the simulator extends its
   // deadline only once, to about 18 s.
   EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
 }
 
-// After the faults, the nodes must serve clients within a deadline. Even if they commit nothing,
-// the simulator extends this deadline while followers are still copying the leader's old entries.
+// Once the faults are over, the nodes have a limited time to start serving clients again. The
+// simulator must give them more time while followers are still catching up with the leader's log,
+// even if nothing is being committed.
 TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   const auto leader_begins_with = [](uint64_t old_count) {
     return [old_count](Puppet& node) {
@@ -241,8 +244,8 @@ TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   };
   // Copying the leader's existing entries to followers counts as progress.
   EXPECT_EQ(verdict(leader_begins_with(250)), "ok");
-  // Here the leader begins with no old entries, and the nodes only store new ones. This must not
-  // extend the deadline for serving clients, because a client's retries could add entries for ever.
+  // Here the nodes only append new entries, and serve no clients. The simulator must not count this
+  // as progress, because clients' retries can add entries forever, even in a stuck cluster.
   EXPECT_EQ(verdict(leader_begins_with(0)), "the healed nodes do not serve");
 }
 

@@ -119,8 +119,9 @@ TEST_F(LogWitnessTest, NoticesAReadOfWhatIsNotCommitted) {
   EXPECT_EQ(broken(), "an answer comes from behind the end of the log");
 }
 
-// Uses LogWitness on whole simulated clusters, with a map of strings or with labelled records as
-// the state machine.
+// LogWitness checks the answers that clients got by executing the committed log again, so it should
+// work for any state machine. These tests try it in simulated clusters with two state machines: a
+// map of strings, and a store of records.
 class OtherStateMachines : public ::testing::TestWithParam<std::string> {};
 INSTANTIATE_TEST_SUITE_P(, OtherStateMachines,
                          ::testing::Values("workload.map=true", "workload.records=true"));

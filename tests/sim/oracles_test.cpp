@@ -171,8 +171,8 @@ class Actor {
     while (queue_.now() < end) next_event();
     return *this;
   }
-  // Sends this node a client's request for a read index: the log index that must be applied before
-  // a read may be answered.
+  // Pretends that a client asks the node for a read index. This is the index up to which the log
+  // must be applied before a read may be answered.
   Actor& reads() {
     host_->on_deliver(
         {{kFirstClient, endpoint_of(host_->id()), ClientRequest{.operation = ReadIndexRequest{}}}});
@@ -229,8 +229,8 @@ class OraclesTest : public ::testing::Test {
     judge_.on_receive(actor.host(), {endpoint_of(NodeId(from)), endpoint_of(actor.host().id()),
                                      std::move(message)});
   }
-  // Delivers a heartbeat from `leader` to the node. The simulator's checks first see the heartbeat,
-  // and then the node's new state.
+  // Delivers a heartbeat from `leader` to `actor`, and tells the simulator's checks about the
+  // heartbeat and about its effect on the node.
   void hears(Actor& actor, uint64_t leader, uint64_t term) {
     AppendRequest heartbeat;
     heartbeat.term = Term(term);
@@ -421,11 +421,12 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   expect_silent();
 }
 
-// A new node that reuses a lost voter's id must not begin an election until a log entry makes it a
-// voter too. This test fakes a node that breaks this rule.
+// A node that replaces a lost node has the same id, but does not inherit the right to vote. If it
+// begins an election before a log entry has given it this right, the simulator must report a bug.
 TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
-  // step() shows the simulator's checks only the node's latest event, here the election timeout. So
-  // they miss the earlier log entry that made the new node a voter.
+  // The replacement for node 3 does get the log entry that makes it a voter, but we hide this from
+  // the simulator on purpose: step() reports only the final timeout. So the node seems to begin an
+  // election without the right to vote.
   step(Actor(3).is_replaced().times_out());
   expect_fires("members", "a node without a vote begins an election");
 }
@@ -511,8 +512,8 @@ TEST_F(OraclesTest, TheSameEntryCommittedByAllIsFine) {
 }
 
 TEST_F(OraclesTest, CommittedBeyondTheLog) {
-  // Give the node an entry, but hide this from the simulator's checks. Then let the node commit the
-  // entry. To the checks, the node seems to commit beyond the end of its log.
+  // The simulator must report a node that commits an entry that it does not have. To fake this, the
+  // node receives an entry and then commits it, but we show the simulator only the commit.
   quorum_media(1, {entry(1, 1)});
   step(Actor(1).takes(2, 1, {entry(1, 1)}).hears(2, 1, 1, 1, 1));
   expect_fires("state machine safety", "committed beyond the log");
@@ -580,9 +581,9 @@ TEST_F(OraclesTest, AnAcknowledgementOfWhatTheMediaHaveOfAnotherTerm) {
   expect_fires("durability", "an acknowledged entry is not durable");
 }
 
-// A follower creates an acknowledgement for entries of term 1. Before the acknowledgement is sent,
-// the leader of term 2 replaces one of them. The simulator must not report a false acknowledgement,
-// because it was true when the follower created it.
+// A follower prepares the reply "I have entry 2" for the leader of term 1. Before the reply goes
+// out, a new leader overwrites entry 2. The reply is now out of date, but the follower did nothing
+// wrong, so the simulator must not report a bug.
 TEST_F(OraclesTest, AnAcknowledgementOfAnEarlierTermIsJudgedByTheLogBeforeTheStep) {
   Actor follower(1);
   media(1, {Term(1), kNoNode}, {entry(1, 1), entry(2, 1)});
@@ -699,9 +700,9 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
   expect_silent();
 }
 
-// A node that loses its disk forgets whom it voted for, even if it then gets its log back and
-// restarts. The simulator must not report this as a bug, because the node refuses to vote again in
-// that term.
+// Normally, it is a bug if a node forgets its vote, because it could then vote twice in one term. A
+// node that has lost its disk is an exception: after its repair, it refuses all vote requests for
+// that term. The simulator must allow this, even if the node crashes right after the repair.
 TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);
@@ -793,9 +794,9 @@ TEST_F(OraclesTest, AVoteAgainstALeaderThatWasHeardLately) {
   Actor follower(1);
   hears(follower, 2, 1);
   expect_silent();
-  // Fake a bug: node 1 votes for node 3 just after it has heard from its leader. The node above
-  // would refuse, so a fresh copy of node 1 casts the vote. The simulator's checks cannot tell the
-  // two apart.
+  // A follower that has just heard from its leader must refuse to vote. To fake a follower that
+  // votes anyway, we use a second node with the id 1, which knows of no leader. The simulator takes
+  // both for the same node.
   step(Actor(1).votes_for(3, 2));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -809,8 +810,9 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   VoteRequest request;
   request.term = Term(2);
   request.pre_vote = true;
-  // This new Actor also plays node 1, but got its heartbeat at 0 ms, so it grants the pre-vote at
-  // 201 ms. The simulator still remembers the heartbeat that `follower` got just 51 ms earlier.
+  // To fake the bug, we create another node with the id 1, and let it wait long enough (201 ms) to
+  // grant the pre-vote. The simulator goes by the id, so it believes that the pre-vote came from
+  // the original follower, just 51 ms after a heartbeat.
   step(Actor(1).hears(2, 1, 0, 0, 0).waits(201).receive(3, request));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -868,12 +870,14 @@ TEST_F(OraclesTest, AVoteAfterALongSilenceIsFine) {
 TEST_F(OraclesTest, AVoteAfterAHintIsFineUntilTheLeaderIsHeardAgain) {
   Actor follower(1);
   hears(follower, 2, 1);
-  // The leader refuses connections, so the follower takes it for crashed.
+  // Tell the simulator that the follower got "connection refused" from its leader, node 2. The
+  // follower may then assume that the leader has crashed.
   judge_.on_gone(follower.host(), NodeId(2));
   step(Actor(1).votes_for(3, 2));
   expect_silent();
-  // This follower hears from its leader again before it votes. So the leader is alive, and the vote
-  // is a violation.
+  // A follower must not vote just after a heartbeat, unless it has since learned that the leader
+  // crashed. Here, another heartbeat arrives after the supposed crash and shows that the leader is
+  // alive. So voting is forbidden again.
   Actor other(2);
   hears(other, 1, 1);
   judge_.on_gone(other.host(), NodeId(1));
@@ -937,9 +941,9 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
   step(Actor(1).leads(3));
   expect_silent();
-  // A real leader would step down. So fake the bug with a new Actor that also plays node 1, and is
-  // leader one second later. The simulator takes both Actors for one leader that never stepped
-  // down.
+  // Fake a leader that fails to step down although nobody answers it. A second node with the id 1
+  // becomes the leader one second later. The simulator identifies nodes by their id, so it believes
+  // that node 1 has led the whole time.
   step(Actor(1).waits(1000).leads(3).idles());
   expect_fires("leadership", "a leader leads on although no quorum answers it");
 }

@@ -164,8 +164,9 @@ Params any_params() {
   params.set_nodes(*rc::gen::element<int64_t>(2, 3, 4, 5));
   params.set_duration_ms(kDurationMs);
   const Params drawn = draw_params(within<uint64_t>(1, 1'000'000));
-  // Each section, such as `clock`, is either random or left at its defaults, so that rapidcheck can
-  // simplify a failing case section by section.
+  // Flips a coin to decide whether a group of parameters, such as the clock settings, gets random
+  // values or keeps its defaults. This lets rapidcheck simplify a failing test case by resetting
+  // one group at a time.
   const auto takes = [] { return *rc::gen::arbitrary<bool>(); };
   if (takes()) {
     *params.mutable_raft() = drawn.raft();
@@ -316,12 +317,12 @@ TEST(RandomPlan, SaysAllThatAPlanCanSay) {
        {Fault::descriptor(), Trigger::descriptor(), Target::descriptor(), Params::descriptor()}) {
     for (int i = 0; i < message->field_count(); ++i) {
       const std::string name = message->field(i)->full_name();
-      // Every field must occur in some random plan, except for these:
-      // - `id`: a fault gets its id from its position in the plan.
-      // - `event_count_max`: with a small value, every run would be reported as hung.
-      // - `faults`: it would add further faults to those in the plan.
-      // - `groups`: it works with only some kinds of faults, so groups_test.cpp tests it
-      //   separately.
+      // The random scenarios must set every field at least once. These fields are left out on
+      // purpose:
+      // - `id`, because faults are numbered automatically.
+      // - `event_count_max`, because a low limit on events would make every run look like a hang.
+      // - `faults`, because it would add more faults to those that the scenario lists.
+      // - `groups`, because it supports only some kinds of faults. groups_test.cpp covers it.
       if (name == "tally.sim.Fault.id" || name == "tally.sim.Params.event_count_max" ||
           name == "tally.sim.Params.faults" || name == "tally.sim.Params.groups") {
         continue;

@@ -144,7 +144,8 @@ TEST(Scenarios, IncrementsAreRefusedByBoundsAndBy64Bits) {
   const Scenario scenario = load("refused-by-bounds-and-64-bits");
   const RunResult result = run_as_told(scenario, static_cast<uint64_t>(scenario.seed()));
   for (const auto reason : {Operation::RejectReason::kBounds, Operation::RejectReason::kOverflow}) {
-    // Search the clients' history, because only the answers say why an increment was refused.
+    // At least one increment must have been refused for this `reason`. We look in the clients'
+    // history, because only the answers to clients contain the reason.
     EXPECT_TRUE(std::any_of(result.history.begin(), result.history.end(),
                             [&](const Operation& each) {
                               return each.status == Operation::Status::kRejected &&
@@ -207,7 +208,7 @@ TEST(ScenarioText, ErrorsSayWhatIsUnknown) {
 
 TEST(ScenarioText, EmptyTextIsACalmRun) { EXPECT_EQ(parse_error(""), ""); }
 
-// ---- values that are valid alone, but contradict each other
+// ---- Tests for scenarios that have valid syntax, but whose settings do not fit together
 
 std::string spec_error(const std::string& text, std::vector<std::string> assignments = {}) {
   Scenario scenario;
@@ -505,8 +506,8 @@ TEST(ScenarioText, AFaultsMistakeIsToldAtItsField) {
             "f:3:44: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 }\nby_ms: 3 }"), "f:4:1: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 } times: 3 }"), "f:3:41: ");
-  // An error cannot give the line and column of a missing field, so it must point to the enclosing
-  // block. The first error below must point to `appended`, and the second to `fault`.
+  // A missing field has no line and column, so the error must point to the block that should
+  // contain it. Below, `appended { }` lacks its index, and then a fault lacks its trigger.
   EXPECT_EQ(place(start + "target { node: 1 } trigger { when { appended { } } } }"), "f:3:37: ");
   EXPECT_EQ(place(start + "target { node: 1 } }"), "f:2:1: ");
 }
@@ -524,11 +525,12 @@ TEST(ScenarioText, KnowsEveryClauseOfEveryOracle) {
   for (const auto& entry : std::filesystem::recursive_directory_iterator(TALLY_SOURCE_DIR "/sim")) {
     if (!entry.is_regular_file()) continue;
     const std::string source = source_of(entry.path());
-    // Find the names by searching the source code for calls of violate(check, rule, message).
+    // The simulator reports a broken rule by calling violate(check, rule, message). So we can find
+    // the names of all rules by searching its source code for these calls.
     const std::regex call("violate\\(\\s*\"([^\"]*)\",");
     for (std::sregex_iterator one(source.begin(), source.end(), call), end; one != end; ++one) {
-      // The regex has matched `violate(check,` in the source text, so the rule comes next. It ends
-      // at the fmt::format() that builds the violation's message, or at the semicolon.
+      // Extract the second argument of this violate() call, which is the name of a rule. It starts
+      // right after the regex match, and ends before the next "fmt::" or semicolon.
       const auto rest = one->suffix().first;
       std::string arguments(rest, std::min(source.end(), rest + 300));
       arguments = arguments.substr(0, std::min(arguments.find("fmt::"), arguments.find(';')));
@@ -676,9 +678,9 @@ TEST(SpelledOut, RepeatsTheRunWithoutDrawingIt) {
 
 // ---- recording a run's network faults and client operations, and replaying them
 
-// Simulates the random run `drawn`, and records its random choices: which messages were lost,
-// duplicated or otherwise disturbed, and which operations the clients began. Returns a copy of
-// `drawn` in which fixed lists replace these random choices.
+// Turns a random run into a scripted one. For example, where `drawn` says "lose 1% of the
+// messages", the result says "lose messages 17 and 230". The same goes for other network errors and
+// for client operations. To learn these details, this function simulates `drawn` once.
 RunSpec recorded(const RunSpec& drawn) {
   RunSpec asking = drawn;
   asking.record = true;

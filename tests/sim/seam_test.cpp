@@ -104,8 +104,8 @@ class PosixWorld final : public World {
   std::unique_ptr<PosixDisk> disk_;
 };
 
-// Gives the tests a real disk that, as in the server, holds back short syncs so that the event
-// loop's thread can execute them itself.
+// A test environment with a real disk that is set up as in the server: short syncs run on the event
+// loop's thread, and not on a worker thread.
 class HeldWorld final : public World {
  public:
   HeldWorld() {
@@ -373,9 +373,9 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   ASSERT_EQ(finish(), DiskStatus::kOk);
   EXPECT_EQ(write(200'000), DiskStatus::kOk);
   writeback_error = EIO;
-  // The kernel reports EIO only once, so a later sync could succeed although the data is lost. The
-  // large write itself must therefore fail. A small write does not contact the device yet, and
-  // succeeds.
+  // A large write goes to the device at once, so it sees the I/O error. It must report this error,
+  // because the kernel will not repeat it at the next sync. A small write stays in memory for now,
+  // and succeeds.
   EXPECT_EQ(write(200'000), DiskStatus::kIoError);
   EXPECT_EQ(write(100), DiskStatus::kOk) << "is left to the sync";
   writeback_error = ENOSPC;
@@ -387,8 +387,9 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   writeback_error = 0;
 }
 
-// A sync that runs on the event loop's thread blocks the loop. So PosixDisk offers this thread only
-// syncs that should be short: little data was written, and no other disk call is in progress.
+// PosixDisk may let the event loop's thread run a sync, but the loop is blocked meanwhile. So it
+// must allow this only if the sync is likely to be short: little data was written, and no other
+// disk call is in progress.
 TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
   const TemporaryDirectory directory;
   Loop loop;

@@ -66,8 +66,8 @@ TEST(ReduceList, OfNothingTriesNothing) {
 }
 
 RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
-  // Returns true if the list `items` is still good enough. reduce_list() calls this after each
-  // trial removal, and undoes the removal if the result is false.
+  // This function stands in for the question "does the bug still occur with only these `items`?".
+  // reduce_list() asks it after each removal, and puts the removed items back if the answer is no.
   const auto serves = [&](const std::vector<int>& items) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
@@ -249,8 +249,8 @@ TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
             std::string::npos);
 }
 
-// Like pretend() above, but ignores the clients' operations: the crash and the lost message are
-// enough to make a run fail.
+// A fake simulator whose made-up bug needs no client operations. A run fails if node 1 crashes and
+// message 77 is lost.
 SeedReport pretend_without_operations(const RunSpec& spec) {
   RunSpec any = spec;
   any.operations.clear();
@@ -352,8 +352,8 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   // shrink() may reset the election timeout to its default. A run of 15 election timeouts then
   // lasts `calm_ms` instead of `short_ms`, so the test must allow both lengths.
   const int64_t calm_ms = 15 * calm_params().raft().election_timeout_ms();
-  // shrink() first tries runs of 15 election timeouts. One of these already fails, so shrink() must
-  // not waste time on longer runs.
+  // shrink() tries the shortest duration first (15 times the election timeout). It finds a failing
+  // run there, so it must not go on to try longer runs.
   for (const int64_t duration_ms : durations_ms) {
     EXPECT_LE(duration_ms, std::max(short_ms, calm_ms));
   }
@@ -366,7 +366,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   };
   for (int i = 0; i < 20; ++i) add("put hosts h1 size=7");
   add("put hosts h2 size=7");
-  // The 21st request wrote the record h2, so its version is 21.
+  // "h2@21" means "the record h2, if it has version 21". This is the right version, because the
+  // 21st request wrote h2.
   add("delete hosts h2@21");
   // In this fake simulator, the Nth request writes version N of a record. A run fails only if it
   // ends with "delete hosts h2@V", where V is at most the version of the record h2.
@@ -382,8 +383,9 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   };
   const ShrinkResult result = shrink(spec_of(text), "", hooks);
   ASSERT_EQ(result.spec.operations.size(), 2u);
-  // In "h2@21", the 21 was the position of the request that wrote the record h2. shrink() has
-  // removed the 20 requests before that one, so it must also have lowered the number to 1.
+  // "delete hosts h2@21" deletes version 21 of the record h2, which is the version that the 21st
+  // request wrote. Now that shrink() has removed the first 20 requests, h2 has version 1. So
+  // shrink() must have changed "@21" to "@1".
   EXPECT_EQ(result.spec.operations[1].request(), "delete hosts h2@1");
 }
 
@@ -395,8 +397,9 @@ TEST(Shrink, RepeatsARareCoincidenceInAShortRun) {
     text += fmt::format("operation {{ client: 0 at_us: {} counter: 'a' add: 1 }} ", i * 49'000);
   }
   const RunSpec spec = spec_of(text);
-  // shrink() may remove operations only if the run still fails. This fake simulator makes that
-  // hard: once any of the 100 operations is removed, the run fails with only one seed in 500.
+  // This fake simulator has a bug that is hard to reproduce. If any of the 100 operations is
+  // removed, the run fails only when its seed is a multiple of 500. So shrink() must try many seeds
+  // to find a smaller run that still fails.
   ShrinkHooks hooks;
   hooks.run = [&](const RunSpec& candidate) {
     const bool is_lucky = candidate.operations.size() == 100 || candidate.seed % 500 == 0;
@@ -416,8 +419,9 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
     text += fmt::format("operation {{ client: {} at_us: {} counter: 'a' add: 1 }} ", i % 20,
                         i * 49'000);
   }
-  // With this fake simulator, the run above fails. A smaller run fails only if client 0 has at
-  // least eight operations, and random message delays are on. shrink() must find such a run.
+  // In this fake simulator, only two kinds of run fail: the original one, and any run in which
+  // client 0 has at least eight operations and messages are delayed at random. shrink() must find a
+  // run of the second kind.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const auto is_first = [](const ClientOperation& each) { return each.client() == 0; };
@@ -429,11 +433,13 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
   EXPECT_EQ(shrink(spec_of(text), "", hooks).spec.operations.size(), 8u);
 }
 
-// shrink() replaces a run's random operations with a fixed list. This can hide the bug by chance,
-// so shrink() must then try other seeds.
+// shrink() replaces randomly generated client operations with a fixed list. The new run is not
+// exactly the same, so it may miss the bug by chance. shrink() must then try again with other
+// seeds.
 TEST(Shrink, TriesAgainToListRandomOperations) {
-  // Once shrink() has listed the operations explicitly in `spec.operations`, this fake simulator
-  // reports the bug only for seed 3.
+  // In this fake simulator, the bug disappears when shrink() replaces the random operations with a
+  // fixed list. Only seed 3 (an arbitrary choice) brings it back, so shrink() has to try several
+  // seeds.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     return spec.operations.empty() || spec.seed == 3 ? pretend(spec) : report("ok", "");
@@ -443,11 +449,12 @@ TEST(Shrink, TriesAgainToListRandomOperations) {
   EXPECT_EQ(result.spec.operations[0].add(), 42);
 }
 
-// When shrink() removes earlier increments, it must also lower the log index that a crash waits
-// for.
+// A crash can be scheduled for the moment when a certain log entry is committed. If shrink()
+// removes operations before that entry, the entry gets a lower index, so shrink() must adjust the
+// crash to match.
 TEST(Shrink, LowersTheEntryThatAFaultWaitsFor) {
-  // This fake simulator reports a failure only if the run's crash is triggered by the commit of the
-  // last increment, the one that adds 40.
+  // In this fake simulator, the bug appears only if a node crashes just when the last increment
+  // (the one that adds 40) is committed.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const bool fails = spec.plan.size() == 1 && !spec.operations.empty() &&
@@ -485,8 +492,9 @@ TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
 }
 
 TEST(Shrink, WarnsIfAHangHasShrunkToARunThatIsOnlyLong) {
-  // This fake simulator pretends that the original run, which has three faults, never ends. If
-  // shrink() removes a fault, the run is merely long: it ends after 300,000 events.
+  // To save time, shrink() treats any run with more than 200,000 events as hanging, which can be
+  // wrong. This fake simulator provokes that mistake: the run really hangs only with all three
+  // faults, and otherwise ends after 300,000 events.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const int64_t budget = spec.params.event_count_max();

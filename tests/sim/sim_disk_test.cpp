@@ -166,8 +166,9 @@ TEST_F(SimDiskTest, CrashDrawsAPrefixOfTheWritesForEachSectorAlone) {
       sectors += out[i * 512];
     }
     seen.insert(sectors);
-    // Count the sectors that each write reached before the crash. A sector receives its writes in
-    // order, so a '2' means that both writes reached it.
+    // Count how many sectors each of the two writes reached before the crash. `sectors` has one
+    // character per sector: '-' if no write reached it, '1' if only the first did, and '2' if both
+    // did.
     const auto first =
         std::count_if(sectors.begin(), sectors.end(), [](char letter) { return letter != '-'; });
     const auto second = std::count(sectors.begin(), sectors.end(), '2');
@@ -279,8 +280,8 @@ TEST_F(SimDiskTest, FreezesExactlyAtThePoint) {
     const bool durable = each.disk.media("a") == data;
     return std::pair(each_heard.done.size(), durable);
   };
-  // The disk stops working at the given point, as in a crash. Each pair says how many completions
-  // the caller was told about, and whether the data is durable.
+  // freeze_at(n) does a write and a sync, but stops the disk at step n, as a crash would. It
+  // returns how many of the two calls were reported as done, and whether the data is durable.
   EXPECT_EQ(freeze_at(1), std::pair(size_t{0}, false));  // before the write
   EXPECT_EQ(freeze_at(2), std::pair(size_t{0}, false));  // written, but not reported
   EXPECT_EQ(freeze_at(3), std::pair(size_t{1}, false));  // before the sync

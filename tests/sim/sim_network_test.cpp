@@ -1,6 +1,6 @@
-// Tests which messages the simulated network loses, delays, duplicates or changes. These random
-// choices must depend only on a message's link and its position on that link, never on other links'
-// traffic.
+// Tests the simulated network, which loses, delays, duplicates and corrupts messages at random.
+// Each link must make these random choices independently. For example, the 5th message from node 1
+// to node 2 must be treated the same, no matter how many messages node 1 sends to node 3.
 #include "sim/world/sim_network.h"
 
 #include <gtest/gtest.h>
@@ -416,13 +416,14 @@ TEST(SimNetworkTest, LinksDrawForThemselves) {
   EXPECT_NE(net.arrivals(1, 2), net.arrivals(2, 1));
 }
 
-// Each link numbers its messages, and a message's random delay depends on its number. Lost messages
-// must get a number too, no matter how they were lost.
+// A message's random delay depends on how many messages were sent on its link before it. Lost
+// messages must count too, however they were lost. Otherwise, losing one message would change the
+// delays of all later ones.
 TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
   Net whole(noisy);
   Net cut(noisy);
-  // The network `cut` loses ten messages because the link is down while they are sent. The argument
-  // +1 takes the link down, and -1 restores it.
+  // Make the first network lose ten messages: take the link down (+1), send the messages, and bring
+  // the link back up (-1).
   cut.network.cut(0, 1, +1);
   cut.send_many(1, 2, 10);
   cut.network.cut(0, 1, -1);

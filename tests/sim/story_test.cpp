@@ -100,8 +100,9 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   World world(spec);
   RunResult result = world.run();
   ASSERT_TRUE(result.violation.has_value());
-  // For a hang, explain_text() explains how the whole run ended. This test needs the events that
-  // led to the violation's own event instead, so relabel the hang as a "durability" violation.
+  // This test needs explain_text() to list the events that caused the violation. For a "hang"
+  // violation, it would describe the end of the run instead. So change the violation's type to
+  // "durability".
   result.violation->oracle = "durability";
   const std::string text = explain_text(spec, result, world.story(), 10);
   EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 40) << text;
@@ -109,9 +110,9 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   EXPECT_EQ(text.find("fault 1: "), std::string::npos) << text;
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
-  // explain_text() must not claim to have left out lines when it has printed them all. Here, the
-  // text is one line over the limit. But the extra line is too important to drop, so all lines are
-  // printed.
+  // When explain_text() shortens its output, it writes "... N lines in between" for the lines that
+  // it drops. Here we ask it to drop just the first line. That line is important, so explain_text()
+  // keeps it, and the remark must not appear.
   const size_t line_count = outline_of(result, world.story(), 0).lines.size();
   const std::string nearly_all = explain_text(spec, result, world.story(), line_count - 1);
   EXPECT_EQ(nearly_all.find("lines in between"), std::string::npos) << nearly_all;
@@ -249,8 +250,8 @@ TEST(Story, KnowsTheRequestsToAnyStateMachine) {
   EXPECT_GT(ok_count, 0u);
   EXPECT_GE(ok_count, result.ops.ok);  // reads by the local clients of nodes are not counted there
   const std::string page = report_html(spec, result, world.story(), "a run", "a command");
-  // The report must show texts such as "client 3's command". To save space, the HTML source stores
-  // the numbers separately, and has the placeholder \u0001 in their place.
+  // To save space, the HTML report stores "client 1's command", "client 2's command" and so on as
+  // one shared template, with \u0001 in place of the number. Check that this template is there.
   EXPECT_NE(page.find("client \\u0001's command"), std::string::npos);
 }
 
@@ -306,8 +307,9 @@ TEST(Explain, KnowsWhenAViolationCanBeSeen) {
     return violation_ns(result, world.story());
   };
   EXPECT_EQ(seen_at({"durability", "", "", 0}), result.sim_time.count());
-  // If clients got wrong answers, the time of the violation is the time of the last answer. Here,
-  // that is 30 ns: one request lasts from 10 to 30 ns, and the other is never answered.
+  // Make up a violation that involves two client requests. The first is sent at 10 ns and answered
+  // at 30 ns. The second is sent at 20 ns and never answered. The violation becomes visible with
+  // the last answer, so seen_at() must return 30.
   EXPECT_EQ(seen_at({"witness", "", "", 0, {}, {{0, 10, 30, ""}, {0, 20, {}, ""}}}), 30);
   // If the simulator finds a wrong log entry, it must report the time at which this entry was first
   // committed. Look up that time for entry 1 in the run's trace.

@@ -220,8 +220,9 @@ TEST(Determinism, AFaultThatFindsNothingToDoChangesNoMessage) {
   // link.
   const RunResult idle = run(small("fault { kind: RING trigger { at_ms: 700 } duration_ms: 9 }"));
   EXPECT_EQ(idle.faults_idle, 1u);
-  // Compare counts rather than the runs' digests. A digest hashes all events, and the fault is an
-  // event too.
+  // The run `idle` has a fault that does nothing, and the run `plain` has no fault, so both must
+  // behave the same. Compare their event counts. Their digests (hashes of all events) would differ,
+  // because even a fault that does nothing is an event.
   EXPECT_EQ(plain.ops.ok, idle.ops.ok);
   EXPECT_EQ(plain.notes, idle.notes);
 }
@@ -236,8 +237,9 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
     const int64_t last_ms = spec.plan.back().trigger().at_ms();
     spec.plan.pop_back();
     const RunResult less = run(spec);
-    // The two runs must be identical until the removed fault would begin. Check this by counting
-    // how many of their hashes match (a run records a hash every 64 events).
+    // We have run the same simulation with and without its last fault. Both runs must be identical
+    // until that fault begins. Each run records a hash every 64 events, so check that the early
+    // hashes match.
     const int64_t end_ms = whole.sim_time.count() / 1'000'000;
     // Estimate how many hashes were recorded before the fault. Then halve the estimate to be safe,
     // because events are not evenly spread over time.
@@ -299,9 +301,9 @@ TEST(Plan, WhatIsCertainStrikesAlone) {
 }
 
 TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
-  // If none of a run's random faults is sure to have an effect, the simulator must replace the last
-  // one with a crash. This seed gives only two leadership transfers, and a transfer is not sure to
-  // change the leader.
+  // A run tests nothing if none of its faults has an effect. This seed's only faults are two
+  // leadership transfers, and both might do nothing. So the simulator must replace the last one
+  // with a crash.
   constexpr uint64_t kSeed = 364697;
   const std::vector<Fault> drawn = draw_plan(kSeed, draw_params(kSeed));
   ASSERT_EQ(drawn.size(), 2u);
@@ -312,8 +314,9 @@ TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
   EXPECT_EQ(spec.plan[0].kind(), TRANSFER);
   EXPECT_EQ(spec.plan[1].kind(), CRASH);
   expect_ok(run(spec));
-  // Show why the simulator has put a crash into the plan: remove the crash, and aim the remaining
-  // leadership transfer at each node in turn. If the target already leads, the run tests nothing.
+  // Check that the crash is really needed. Without it, the only fault is a leadership transfer. Try
+  // each node as the target: a transfer to the current leader does nothing, so that run tests
+  // nothing.
   spec.plan.pop_back();
   int vacuous_count = 0;
   for (int64_t node = 1; node <= spec.params.nodes(); ++node) {
@@ -389,9 +392,8 @@ TEST(Hang, IsAViolation) {
   EXPECT_EQ(result.event_count, 1000u);
 }
 
-// The simulator reports a violation if the leader changes needlessly after all faults have ended.
-// With this seed, the leader has decided to hand over just before they end, so the change must be
-// allowed.
+// Once all faults have ended, the simulator treats a needless change of leader as a bug. But it
+// must allow a leadership transfer that was already under way. This seed produces such a transfer.
 TEST(Liveness, ATransferThatIsUnderWayMayFinish) { expect_ok(run(swarm(273041529))); }
 
 // After disk damage, n3 has forgotten its vote, and needs an answer from every other voter to
@@ -567,10 +569,12 @@ TEST(Faults, AFailedSyncStopsTheNodeAtOnceAndOnce) {
   }
 }
 
-// A failed sync makes a node stop, and the simulator normally restarts it when the fault ends. A
-// node that stops after the fault has ended must be restarted too.
+// A node stops when a disk sync fails, and the simulator restarts it when the fault ends. But a
+// slow sync may return its error after the fault has ended. The simulator must restart the node in
+// that case too.
 TEST(Faults, ANodeThatStopsAfterItsFaultHasEndedStartsAgain) {
-  // A sync begins during a fault of 29 ms, but returns its error only after 30 ms.
+  // The fault that makes a sync fail lasts 29 ms, but each sync takes 30 ms. So the node sees the
+  // error, and stops, only after the fault has ended.
   const std::string trace =
       traced(small("params { disk { sync_us_min: 30000 sync_us_max: 30000 } }" +
                    fault("kind: SYNC_FAILS target { node: 2 } duration_ms: 29", "at_ms: 800")));
@@ -602,8 +606,9 @@ TEST(Faults, AQuorumOfFullDisksUnderALeaderWithRoomRefusesWritesAndServesReads) 
         "params { duration_ms: 5000 disk { segment_bytes: 2048 } workload { clients: 6 "
         "get_percent: 50 redirect_percent: 100 attempt_timeout_ms: 100 operation_timeout_ms: 200 } "
         "} " +
-        // Fill the disks four times, because a follower with a full disk may still have space
-        // inside its log files, or free some by deleting old files.
+        // A follower can free disk space by deleting old files, or use space that is left inside
+        // its log files. So fill the disks four times, 100 ms apart, to make sure that the
+        // followers really run out of space.
         fault("kind: DISK_FULL target { role: FOLLOWER } target { role: RANDOM_FOLLOWER pick: 1 } "
               "duration_ms: 3000 times: 4 every_ms: 100",
               "at_ms: " + std::to_string(at_ms))));
@@ -684,7 +689,8 @@ TEST(Damage, ACandidateThatLosesItsDiskBeforeAnybodyHearsOfItMayVoteAgain) {
                    fault("kind: ONE_WAY target { node: 3 } duration_ms: 60", sent) +
                    // n3 loses its disk and forgets its vote. The leader of term 1 restores its log.
                    fault("kind: WIPE target { node: 3 } duration_ms: 100", sent + " after_ms: 20") +
-                   // n2 becomes a candidate in term 2, and n3 votes for it.
+                   // Transfer leadership to n2. This makes n2 start an election for term 2, in
+                   // which n3 votes for n2.
                    fault("kind: TRANSFER target { node: 2 }",
                          "when { note { name: 'follower_whole' } } after_ms: 500")),
              &result);
@@ -830,7 +836,8 @@ bool hears_during_fault(const std::string& trace, int to, int from) {
 // Runs a cluster with a network fault that lasts one second, and returns the trace. `fields` gives
 // the fault's kind and targets.
 std::string cut_trace(const std::string& fields, int nodes) {
-  // The clients keep the nodes busy, so every working link shows messages in the trace.
+  // The tests look for messages in the trace to see which links work. So add clients that keep the
+  // nodes sending messages.
   return traced(small("params { nodes: " + std::to_string(nodes) +
                       " duration_ms: 2500 workload { clients: 5 think_us_max: 10000 } } "
                       "fault { kind: " +
@@ -911,8 +918,9 @@ TEST(Cuts, OverlappingOnesEndOneByOne) {
 TEST(LocalReads, EveryNodeAnswersFromItsOwnState) {
   const RunResult result = run(small("params { workload { local_read_ms: 10 } }"));
   expect_ok(result);
-  // Each node has a built-in client that sends reads to that node. Count the reads of each of these
-  // clients. Their client numbers are higher than those of the ordinary clients.
+  // Besides the ordinary clients, which use the network, the simulator runs one client inside each
+  // node to read from that node. These local clients are numbered after the ordinary ones. Count
+  // how many reads each local client has made.
   std::map<uint64_t, size_t> reads;
   for (const Operation& operation : result.history) {
     if (client_of_lane(operation.client) > calm_params().workload().clients()) {
@@ -1035,8 +1043,8 @@ TEST(Plan, SomeRunsCutOffOneLeaderAfterTheOther) {
         std::count_if(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
           return fault.kind() == ISOLATE_LEADER && fault.trigger().has_when();
         });
-    // Pick the runs that do almost nothing but cut off the leader, at least ten times. Allow one
-    // other fault, because the simulator may put in a crash to ensure that some fault happens.
+    // Use only runs that isolate the leader at least ten times and have at most one other fault. We
+    // allow that one because the simulator may add a crash, to be sure that some fault happens.
     if (isolations < 10 || isolations + 1 < std::ssize(spec.plan)) continue;
     const RunResult result = run(spec);
     expect_ok(result);

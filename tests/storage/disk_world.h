@@ -94,8 +94,9 @@ class DiskWorld final : public SimDiskHost {
   std::vector<std::pair<DiskPoint, std::string>> points;
   std::vector<Synced> synced;
   uint64_t draw_count = 0;
-  // Call number `fault_after` of the kind `fault_call` fails with the status `fault`. For example,
-  // fault_after = 3 makes the third write fail. This works only after disk.set_faults(true).
+  // To make a disk call fail, set these fields and call disk.set_faults(true). For example, with
+  // fault_call = kWrite and fault_after = 3, the third write fails and returns the error in
+  // `fault`.
   DiskCall fault_call = DiskCall::kWrite;
   uint64_t fault_after = 0;
   DiskStatus fault = DiskStatus::kIoError;

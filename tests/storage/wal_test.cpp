@@ -390,8 +390,9 @@ class CrashRun {
     for (const Entry& each : in_flight->entries) bytes += record_bytes(each.data.size());
     const uint64_t segment_bytes =
         config_.segment_bytes - kSegmentRecordBytes - segment_reserve_bytes(config_.segment_bytes);
-    // If any part of the write that the crash interrupted has survived, all of it must have. Only a
-    // write that is too large for one disk sync may lack its last entries.
+    // The log splits a large write into parts, and syncs them one after the other. A crash can then
+    // leave just the first entries on disk. A write that needs only one sync must survive
+    // completely or not at all.
     const bool atomic = bytes <= std::min(config_.batch_bytes_max, segment_bytes);
     for (size_t i = atomic ? in_flight->entries.size() : 0; i <= in_flight->entries.size(); ++i) {
       State state = acknowledged;
@@ -461,8 +462,9 @@ TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   ASSERT_TRUE(write());
   EXPECT_EQ(prepared(), kChunkBytes);
   while (node.wal->end().offset < kSegmentBytes / 4) ASSERT_TRUE(write());
-  // For each byte appended to the current segment file, the log fills about two bytes of the next
-  // file with zeros. So the next file is ready when the current one is half full.
+  // The log prepares its next file in advance by filling it with zeros. It must do so about twice
+  // as fast as the current file grows, so that the next file is ready when the current one is half
+  // full.
   EXPECT_GE(*prepared(), 2 * node.wal->end().offset);
   EXPECT_LT(*prepared(), 2 * node.wal->end().offset + kChunkBytes);
 
@@ -578,8 +580,8 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
   EXPECT_TRUE(message_with(2, 0).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at index {}: ", in_first + 1)))
       << message_with(2, 0);
-  // With segment 1 gone and the header of segment 2 damaged, the log index at which the damage
-  // begins is unknown. The message can only say that it lies before the first index of segment 3.
+  // Remove log file 1 and damage the header of file 2. Recovery now cannot tell at which index file
+  // 2 begins. So the error message can only give an upper bound: the last index in file 2.
   EXPECT_TRUE(message_with(2, 1).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", in_two)))
       << message_with(2, 1);
@@ -653,7 +655,8 @@ TEST(WalRepair, AForgottenVoteStaysForgottenIfTheNewLogIsDamaged) {
   ASSERT_EQ(forgotten.voted_for, kForgottenVote);
   for (uint64_t i = 1; i <= 5; ++i) ASSERT_TRUE(node.write({entry(i, 1, "fetched")}));
   EXPECT_TRUE(has_lost_votes(node.restart()));
-  // Damage the partly restored log as well. Recovery must still report that the vote is unknown.
+  // The node has lost its first log, so it no longer knows whom it voted for. Now flip a bit in its
+  // new log. This second damage must not hide the fact that the vote is lost.
   node.world.flip(segment_name(1), 400, 1);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.message.find("damaged earlier"), std::string::npos) << recovered.message;
@@ -671,11 +674,13 @@ TEST(WalRepair, ALogThatIsGoneIsDamaged) {
   EXPECT_TRUE(has_lost_votes(node.restart()));
 }
 
-// If the last write in the log is unreadable, a crash may simply have interrupted it. But any later
-// write proves that it was once complete, so recovery must then report damage.
+// If the last write in the log is unreadable, recovery assumes that a crash interrupted it. But if
+// another write follows, even an empty one, a crash cannot be the cause. Recovery must then report
+// damage.
 TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
   const std::vector<uint64_t> batch_ends = ends_in(3);
-  // Even an empty write has a header that says how much of the log was already synced.
+  // Append a write with no entries. It still puts a header on disk, which tells recovery that the
+  // previous write was complete.
   ASSERT_TRUE(node.write(StorageWrite{}));
   EXPECT_EQ(node.start().entries.size(), kEntryCount);
   node.world.flip(segment_name(3), batch_ends.back() - 8, 4);
@@ -686,8 +691,9 @@ TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
 
 // ---- Repair
 
-// If the log is damaged near its beginning, the node starts a new, empty log. Recovery must report
-// the damage at every restart, until a write marks the repair as complete.
+// A node whose log is damaged near its beginning starts an empty log, and gets the entries from the
+// leader again. When it has them all, it writes a "repair complete" mark to the log. Until then,
+// recovery must report the log as damaged at every restart.
 TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
   node.world.flip(segment_name(1), ends_in(1)[1] + 20, 1);
   ASSERT_EQ(node.start().outcome, Outcome::kDamaged);
@@ -723,8 +729,9 @@ TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
 // The files of a damaged log may still exist after a new log has replaced it. Recovery must ignore
 // them.
 TEST_F(WalDamage, WhatIsLeftOfALogThatWasReplacedSaysNothing) {
-  // Damage two log files: one gets a wrong header, the other a wrong size. The first start must
-  // report the damage. Once a new log has replaced these files, recovery must no longer check them.
+  // Damage two log files: overwrite the header of file 1 with that of file 2, and truncate file 2.
+  // The node must notice this and start a new log. The damaged files stay on disk for a while, but
+  // later restarts must not complain about them again.
   const std::string other = node.media(2).substr(0, kSegmentRecordBytes);
   node.world.poke(segment_name(1), 0, other);
   node.world.disk.truncate(segment_name(2), 0, 0);
@@ -999,8 +1006,8 @@ TEST_F(WalDamage, ASegmentOfAnotherDirectoryIsSaid) {
       << recovered.message;
 }
 
-// A client can put bytes that look like the header of a write into a command. Recovery must not
-// mistake these bytes for a later write.
+// Each write to the log begins with a header. A client can send a command that contains bytes that
+// look like such a header. Recovery must not be fooled by them.
 TEST(WalCrash, CommandsCannotPassForABatch) {
   Node node(1, {8192, 8192});
   node.start();
@@ -1018,8 +1025,8 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
     append_batch_record(header, forged);
   }
   ASSERT_TRUE(node.write({entry(2, 1, forged)}));
-  // Make the last write unreadable, as if a crash had interrupted it. Recovery would report this as
-  // damage only if it found the header of a later write.
+  // Corrupt the last write, as if a crash had interrupted it. Recovery must simply drop this write.
+  // If it believed the fake headers inside, it would report a damaged log instead.
   node.world.flip(segment_name(1), batch + 200, 1);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
@@ -1069,8 +1076,8 @@ TEST_P(WalFormat, AnotherOneIsRefused) {
 INSTANTIATE_TEST_SUITE_P(OlderAndNewer, WalFormat,
                          ::testing::Values(kLogFormatVersion - 1, kLogFormatVersion + 1));
 
-// Returns a snapshot file as another release might write it. Its header contains the version number
-// `format`, and the rest means nothing to this release.
+// Returns a snapshot file with the format version `format`, as an older or newer release might
+// write it. Apart from the version, the header holds only dummy data.
 std::string snapshot_of_format(uint64_t format) {
   std::string payload(200, '\0');
   payload[0] = static_cast<char>(format);
@@ -1158,9 +1165,9 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
-  // Secretly overwrite the new snapshot file with the old one. The disk tells the snapshot store
-  // when this write is done, but the store ignores that, because no snapshot uses the token
-  // kFirstToken.
+  // Overwrite the new snapshot file with the old one, bypassing the snapshot store. The last
+  // argument is an id for this write. No snapshot uses this id, so the store ignores the disk's
+  // report that the write is done.
   node.world.disk.write(snapshot_name(LogIndex(4)), 0, std::as_bytes(std::span(old_file)),
                         SnapshotStore::kFirstToken);
   node.world.run();
@@ -1278,8 +1285,8 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                 old);
   // Secretly overwrite a piece of the snapshot with old data.
   node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)),
-                        // This token marks the write as part of the store's 99th snapshot. There is
-                        // none, so the store ignores the disk's report that the write is done.
+                        // An id for this write that no snapshot in this test uses, so that the
+                        // snapshot store does not mistake the write for one of its own.
                         SnapshotStore::kFirstToken + (99 << 8));
   node.world.run();
   EXPECT_FALSE(node.snapshot_ok);
@@ -1399,8 +1406,8 @@ TEST(WalSnapshot, CrashAtEveryDiskPoint) {
 TEST(WalFailure, AnyFailedCallStopsTheLog) {
   for (const DiskCall call : {DiskCall::kWrite, DiskCall::kSync, DiskCall::kCreate,
                               DiskCall::kRename, DiskCall::kSyncDirectory}) {
-    // The first few writes only fill new log files with zeros. Going up to the 16th call makes sure
-    // that writes of log entries fail too.
+    // Make the 1st call fail, then the 2nd, and so on up to the 16th. We need that many to reach
+    // the writes of log entries, because the first few writes only fill new files with zeros.
     for (uint64_t after = 1; after <= 16; ++after) {
       Node node(after);
       node.start();
@@ -1433,8 +1440,8 @@ TEST(WalFailure, AnyFailedCallStopsTheLog) {
 TEST(WalFailure, AFailedSyncInTheBackgroundStopsTheLog) {
   Node spare(1);
   spare.start();
-  // Write a large entry. The current log file is then so full that the next file is prepared and
-  // synced in the background.
+  // Write a large entry. This fills the current log file far enough that the log starts to prepare
+  // and sync the next file in the background.
   ASSERT_TRUE(spare.write({std::nullopt, {entry(1, 1, std::string(500, 'a'))}}, false));
   spare.world.disk.fail_next_sync(true);
   spare.world.run();

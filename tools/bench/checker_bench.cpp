@@ -319,9 +319,8 @@ std::vector<Family> kinds(bool broken) {
   return families;
 }
 
-// Returns the settings of all histories to measure. There is one for each combination of the kind
-// of history, the number of clients, and the share of increments with an unknown outcome.
-// Combinations that `options` excludes are left out.
+// Returns the benchmark cases that `options` selects. The cases differ in the kind of increments,
+// the number of clients, and how many increments have an unknown outcome.
 std::vector<Family> selected(const BenchOptions& options) {
   std::vector<Family> families;
   for (const bool broken : {false, true}) {

@@ -171,7 +171,8 @@ class Bench {
     const int64_t end = begin + turn_ns;
     int64_t wall_before = begin;
     int64_t cpu_before = clock_ns(CLOCK_THREAD_CPUTIME_ID);
-    // Call step() after every 16 increments, until the time is up and the work is complete.
+    // Alternate between 16 increments and one step() of background work. Stop when the time is up
+    // and step() reports that it has finished.
     for (bool content = true; wall_before < end || !content; content = step(wall_before < end)) {
       for (int i = 0; i < kStepApplies; ++i) {
         increment(draw(7, index_) % kNames);
@@ -227,8 +228,8 @@ class Snapshots {
   Snapshots(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
       : state_(state), file_(file), piece_bytes_(piece_bytes) {}
 
-  // Does a small part of the work on a snapshot. `time` is true while the benchmark may still begin
-  // new snapshots. Returns true once `time` is false and the last snapshot is written.
+  // Does a small part of the work on a snapshot. Pass false for `time` when the benchmark's time is
+  // up. The function then starts no new snapshot, and returns true once the last one is written.
   bool step(bool time) {
     if (!file_.idle()) return false;
     if (!reader_) {

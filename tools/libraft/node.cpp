@@ -319,8 +319,9 @@ void Node::on_applied(void* data, int status) {
 
 void Node::answer(const Waiting& waiting, Result result) {
   outputs_.push_back([this, number = waiting.request.number, result, reply = reply_] {
-    // Only a voter tells the client who the leader is. In libraft, a non-voter may still name a
-    // former leader, and the two could redirect the client to each other forever.
+    // Tell the client who the leader is only if this node is a voter. In libraft, a non-voter may
+    // still point to a former leader. If that node points back, the client is redirected in a
+    // circle forever.
     const bool is_voter = std::ranges::count(*voters(), env_.node_id()) > 0;
     env_.answer({number, result, reply, is_voter ? status()->leader : kNoNode});
     waiting_.erase(number);

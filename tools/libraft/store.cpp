@@ -16,9 +16,9 @@ Store::Store(sim::NodeEnv& env)
       vote_file_(env.node_disk(), "vote", kVoteFile),
       log_file_(env.node_disk(), "log", kLogFile) {
   env.node_disk().set_client(this);
-  // The group's first voters need an initial state. A real cluster saves it before any node starts,
-  // but here a simulated crash could interrupt that write. So recreate the state in memory at every
-  // start.
+  // In a real cluster, the initial member list is written to each founding node's disk before any
+  // node starts. In the simulator, a crash could interrupt that write. So we never write the list,
+  // and these nodes recreate it in memory at every start.
   if (env.node_id() <= env.first_voters().back()) bootstrap();
   for (const std::string& record : vote_file_.recover()) {
     PackedReader reader(record);
@@ -98,7 +98,8 @@ void Store::replay(std::string_view change) {
     const raft_index covered = reader.number();
     if (trailing > 0 && covered < log_.first_index + trailing) return;
     const raft_index first_kept = covered + 1 - trailing;
-    // libraft sets `trailing` to 0 for a snapshot from the leader, which replaces the whole log.
+    // `trailing` is the number of old entries to keep even though the snapshot covers them. libraft
+    // passes 0 when the snapshot comes from the leader. In that case, delete the whole log.
     entries.erase(entries.begin(), trailing == 0 ? entries.end() : position_of(first_kept));
     log_.first_index = first_kept;
   }

@@ -64,8 +64,8 @@ class Store final : private DiskClient {
   raft_term term_ = 0;
   raft_id vote_ = 0;
   Log log_;
-  // wait_for_read() starts a dummy disk read, only to wait for its delay. readers_ holds the
-  // callbacks that are still waiting, oldest first. read_bytes_ is the dummy read's buffer.
+  // The callbacks that are waiting for a disk read, oldest first, and the buffer for those reads.
+  // The bytes are never used: we read only to simulate the disk's delay.
   std::deque<Done> readers_;
   std::string read_bytes_;
 };

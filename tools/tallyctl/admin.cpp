@@ -90,8 +90,8 @@ std::string membership_trouble(const NodeAnswer& answer, const net::Status* lead
                   [&](const net::Member& member) { return member.id() == answer.id.value(); });
   const uint64_t id = answer.id.value();
   if (answer.message.status().role() == "waiting") {
-    // The node may not know yet that it has been added. If the leader lists it as a member and is
-    // connected, the node will soon get the group's data, so the user need not do anything.
+    // If the leader lists this node as a member and has a connection to it, there is nothing to
+    // report. The node has already been added, and will soon get the group's data.
     if (is_member && is_connected(*leader, id)) return {};
     const std::string command = members_command_text(printable(leader->group()));
     return is_member
@@ -188,8 +188,8 @@ void print_shot(const ClusterFlags& flags, const Shot& shot) {
              json_string(shot.text), shot.node.value());
 }
 
-// Finds out which nodes need a new snapshot. Returns one Shot per node, whose `outcome` is empty if
-// the node should be asked to take one.
+// Decides which nodes must be asked to take a snapshot. Returns one result (a Shot) per node. If a
+// node need not be asked, its `outcome` is already filled in. Otherwise, `outcome` is left empty.
 std::vector<Shot> find_what_is_new(const std::vector<NodeAnswer>& answers) {
   std::vector<Shot> shots;
   for (const NodeAnswer& answer : answers) {
@@ -210,8 +210,8 @@ std::vector<Shot> find_what_is_new(const std::vector<NodeAnswer>& answers) {
   return shots;
 }
 
-// `shots` tracks the request for a snapshot on each node. Returns a copy of `cluster` with only the
-// nodes whose request has no outcome yet.
+// Returns a copy of `cluster` with only the nodes whose snapshot has neither succeeded nor failed
+// yet. `shots` holds each node's result so far.
 Cluster undecided(const Cluster& cluster, const std::vector<Shot>& shots) {
   Cluster rest = cluster;
   rest.nodes.clear();
@@ -351,15 +351,15 @@ std::string refused_nodes(const std::vector<NodeAnswer>& answers) {
   // Maps (refused node, reason) to the refusing nodes. For example, (3, "wrong cluster") -> {1, 2}
   // means that nodes 1 and 2 refuse node 3. This way, each reason is printed only once.
   std::map<std::pair<uint64_t, std::string>, std::vector<uint64_t>> refusing;
-  // Maps a node that seems misconfigured to the healthy nodes that it refuses. For example,
-  // 3 -> {1, 2} means that node 3 refuses nodes 1 and 2.
+  // For each node that seems misconfigured, the healthy nodes whose connections it rejects. For
+  // example, 3 -> {1, 2} means that node 3 rejects connections from nodes 1 and 2.
   std::map<uint64_t, std::vector<uint64_t>> refused_by_outsider;
   for (const NodeAnswer& answer : answers) {
     const uint64_t id = answer.id.value();
     for (const net::Status::Peer& peer : answer.message.status().peers()) {
       if (peer.refused_because().empty()) continue;
-      // Node `id` refuses connections from `peer`. If `peer` leads or follows the leader, and node
-      // `id` does neither, then node `id` is probably the misconfigured one.
+      // Node `id` refuses connections from `peer`, so decide which of the two to blame. If `peer`
+      // is a working part of the group and node `id` is not, node `id` is probably misconfigured.
       if (takes_part(peer.id()) && !takes_part(id)) {
         refused_by_outsider[id].push_back(peer.id());
       } else {

@@ -13,8 +13,11 @@ namespace tally::tools {
 // The longest time that a command waits for the status of a node.
 inline constexpr Duration kStatusTimeout = std::chrono::seconds(2);
 
-// Each of the four commands below ends within --timeout-ms, and returns the exit code of tallyctl.
-// The code is 2 (kExitUsage) if most nodes refuse this client and none accepts it.
+// Rules for all four commands below:
+// - They finish within --timeout-ms.
+// - They return tallyctl's exit code.
+// - If most nodes refuse the connection and none accepts it, they return 2 (kExitUsage), because a
+//   flag such as the cluster name is probably wrong.
 
 // Prints the state of all nodes. Returns 0 if there is a leader.
 int status_command(const ClusterFlags& flags, const Cluster& cluster);

@@ -90,8 +90,7 @@ class Bench {
   // Holds the data of one operation in flight, and is then reused for the next one. Each client has
   // options_.pipeline slots, which limits its number of operations in flight.
   struct Slot {
-    // The client number of this Slot in the history file, which shows each Slot as a separate
-    // client.
+    // The client id under which this slot's operations are written to the history file.
     uint64_t lane = 0;
     uint64_t sequence = 0;
     bool busy = false;
@@ -106,8 +105,9 @@ class Bench {
   struct Load {
     std::unique_ptr<CtlClient> client;
     std::vector<Slot> slots;
-    // The indexes of the idle elements of `slots`. An idle slot is held here while one very late
-    // answer keeps the client from sending more requests (see begin_held()). Not used with --rate.
+    // The indexes of the free elements of `slots`. Normally, a free slot is reused at once. But a
+    // client may send only a limited number of requests after its oldest unanswered one. At that
+    // limit, free slots wait here (see begin_held()). Not used with --rate.
     std::vector<size_t> held;
   };
 
@@ -145,8 +145,9 @@ class Bench {
   const Bytes only_counter_;
   Loop loop_;
   std::deque<Load> loads_;
-  // Used only with --rate: the queue of slots that are free for a new operation. The pair (load, i)
-  // stands for load->slots[i].
+  // Each benchmark client (a Load) has a fixed number of slots, and each slot holds one running
+  // operation. This queue lists the free slots of all clients, as pairs (client, slot index). Used
+  // only with --rate.
   std::deque<std::pair<Load*, size_t>> idle_;
   Time began_at_;
   Time ends_at_;
@@ -196,9 +197,9 @@ void Bench::add_load(uint64_t number, NodeId leader) {
       [this, &load](const Client::Done& done, Time now) { on_done(load, done, now); });
 }
 
-// Starts the next operation of the client `load`, and keeps track of it in load.slots[index], which
-// must be free. `due` is when the operation should have started. Its latency is measured from then,
-// so a late start counts as latency.
+// Starts one operation on the benchmark client `load`. Its latency is measured from `due`, the time
+// at which it was scheduled to start.
+// REQUIRES: load.slots[index] is free. The operation is stored there.
 void Bench::begin(Load& load, size_t index, Time due, Time now) {
   Slot& slot = load.slots[index];
   const uint64_t number = begun_++;
@@ -251,8 +252,8 @@ void Bench::begin_due(Time now) {
     }
   }
   load_ended_ = !may_begin(now);
-  // Count the due operations that never started. Leaving them out of the report would make the
-  // latencies look too good.
+  // At the end, count the operations that were scheduled but never started. The report must mention
+  // them, because the measured latencies look too good without them.
   if (load_ended_) not_begun_ = due - begun_;
 }
 
@@ -264,9 +265,8 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
     since_sent_.add(now - done.first_sent_at.value_or(slot.due));
   }
   if (history_ != nullptr) record(slot, done, now);
-  // `tallysim check` rejects a history in which a client continues after an operation with an
-  // unknown outcome. So record later operations under a new `lane`, which the history shows as a
-  // new client.
+  // After an unknown outcome, switch to a new client id (`lane`) in the history file. `tallysim
+  // check` rejects a history in which the same client continues after an unknown outcome.
   if (done.outcome == Outcome::kUnknown) {
     slot.lane = next_lane_++;
     slot.sequence = 0;
@@ -280,10 +280,13 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
   }
 }
 
-// Starts a new operation in each idle slot of the client `load`. Used only without --rate.
+// Without --rate, each client keeps as many operations in flight as it can. This function starts
+// new operations for one client (`load`), to replace those that have finished. Not used with
+// --rate.
 void Bench::begin_held(Load& load, Time now) {
-  // A client may not run too far ahead of its oldest unanswered request (see kSessionWindow). So if
-  // one answer is very late, has_room() is false, and the idle slots must wait.
+  // has_room() can be false even if few requests are in flight. For example, while request 1 is
+  // unanswered, the client may send requests up to number 64 (kSessionWindow). Request 65 must wait
+  // for that answer.
   while (!load.held.empty() && load.client->has_room() && may_begin(now)) {
     const size_t slot = load.held.back();
     load.held.pop_back();

@@ -31,8 +31,9 @@ struct BenchOptions {
   bool spread = false;  // each client starts with a random node, not with the leader
 };
 
-// Runs the benchmark and prints its results. Returns tallyctl's exit code. With a fixed rate, the
-// time that an operation waits for a free client counts as latency.
+// Runs the benchmark and prints its results. Returns tallyctl's exit code. If options.rate is set,
+// each operation has a scheduled start time. Its latency is measured from that time, even if the
+// operation could only be sent later.
 int bench(const ClusterFlags& flags, const Cluster& cluster, const BenchOptions& options);
 
 }  // namespace tally::tools

@@ -174,9 +174,9 @@ struct NodeAnswer {
   net::NetMessage message;
   // The reason why the node has not answered. Empty if it has answered.
   std::string error;
-  // True if node `id` has refused the connection for a lasting reason, such as a wrong cluster
-  // name. Stays false if any other node has accepted the connection, because that shows that the
-  // client's settings are right.
+  // True if the client's settings seem to be wrong. That is the case if both of these hold:
+  // - This node has refused the connection for a lasting reason, such as a wrong cluster name.
+  // - No other node has accepted a connection from this client.
   bool refused = false;
   bool timed_out = false;  // the waiting has ended before there was an answer or an error
 };
@@ -191,9 +191,9 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
 // default addresses has answered.
 bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers);
 
-// Returns an error message if most `answers` have `refused` set, and otherwise an empty string. The
-// message contains the nodes' reasons. Report it as a usage error, because the likely cause is a
-// wrong flag, such as a mistyped cluster name.
+// Checks whether more than half of the nodes have refused the connection. If so, returns an error
+// message with their reasons, and otherwise an empty string. Such refusals usually mean that the
+// user has mistyped a flag, such as the cluster name, so the caller should exit with a usage error.
 std::string refusals(const std::vector<NodeAnswer>& answers);
 
 // How long tallyctl waits for a node when it looks up the current members of the group. Nodes

@@ -159,20 +159,23 @@ void CounterWalk::start_next() {
     to_remove_.pop_back();
     remove(std::move(counter));
   }
-  // Ask for the next page only when all of the current page's removals are done.
+  // Fetch more counters only after all requests for the previous ones have finished, and only if
+  // there are more to fetch.
   if (client_.open_count() > 0 || is_complete_) return;
   client_.start(monotonic_now(), kPage, Client::Query{list_query(counters_.prefix, after_)});
 }
 
 // Removes a counter by subtracting its value, because a counter with the value 0 is not stored.
 void CounterWalk::remove(Counter&& counter) {
-  // The value -2^63 needs two steps, because +2^63 does not fit into an int64_t. The first step
-  // brings the counter to -1, and on_removed() then queues the second step.
+  // To remove a counter, we bring it to 0 by adding -value. For the value -2^63, that number does
+  // not fit into an int64_t. So add 2^63 - 1 now, and on_removed() queues a second request for the
+  // remaining 1.
   const bool is_lowest = counter.value == std::numeric_limits<int64_t>::min();
   const int64_t delta = is_lowest ? std::numeric_limits<int64_t>::max() : -counter.value;
   const int64_t rest = counter.value + delta;
-  // The bounds allow only the expected result. So if another client has changed the counter in the
-  // meantime, the request is refused, and that client's change is not lost.
+  // An increment can set a lower and an upper bound for the counter's new value. Set both to the
+  // value that we expect. If another client has changed the counter since we read it, the request
+  // is then refused, and that client's change is not lost.
   client_.start(monotonic_now(), ++last_id_,
                 Client::Execute{increment_command(
                     {.name = counter.name, .delta = delta, .lower = rest, .upper = rest})});
@@ -222,9 +225,11 @@ void CounterWalk::on_removed(const Client::Done& done) {
     }
     return;
   }
-  // A counter is removed by subtracting its value. It is no failure if another client has changed
-  // it first (kRefused), or removed it, so that the subtraction would need room for a new counter
-  // (kRecordsFull).
+  // We tried to remove the counter by subtracting its value. Two errors only mean that another
+  // client was faster, so ignore them:
+  // - kRefused: the counter's value has changed.
+  // - kRecordsFull: the counter is already gone. Subtracting from it would create a new counter,
+  //   and the cluster has no room for one.
   const bool has_changed = done.reason == Reason::kRefused || done.reason == Reason::kRecordsFull;
   if (!has_changed && !failure_) failure_ = done;
 }

@@ -55,9 +55,9 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
 // do not count.
 int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
-  // Returns true if the voter will be running. If the user is replacing a silent voter or changing
-  // its address, the voter counts as running, because tallyctl has already reached the new node or
-  // address.
+  // Returns true if voter `id` is expected to be running. A voter that does not answer now still
+  // counts if the user is replacing it or changing its address, because tallyctl has already
+  // checked that the new node or address answers.
   const auto is_running = [&](uint64_t id) {
     // A directory_id other than 0 marks a new node that is about to join. Existing members come
     // from the leader's status, which leaves this field at 0.
@@ -129,7 +129,8 @@ struct Problem {
   int exit = kExitUsage;
 };
 
-// What the next step of a change waits for. If the reason is empty, the step need not wait.
+// Says why tallyctl must wait before the next step of a membership change. `reason` is empty if
+// there is no need to wait.
 struct Delay {
   std::string reason;
   // How many log entries and snapshot pieces the node that is catching up has received so far. As
@@ -177,8 +178,9 @@ class Changer {
   Cluster cluster_;
   std::vector<NodeAnswer> answers_;  // the newest answer of each node
   net::Status leader_;               // the newest status of the leader
-  // The lists of members that the group must reach, one after the other. There is only one list,
-  // unless a node is replaced by a new one with the same id.
+  // The lists of members that the group should have, in order. Usually there is only one. Replacing
+  // a node by a new one with the same id takes two: first a list without the old node, then a list
+  // with the new node.
   std::vector<MemberMap> targets_;
   std::string told_;
   // True if the leader has refused a change because this client has no permission for it.
@@ -242,8 +244,9 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
   member.set_directory_id(status.new_directory_id());
   const MemberMap now = members_of(leader_);
   if (member.directory_id() != 0) {
-    // The node is waiting to join. It refuses connections from unknown nodes, so it must already
-    // know at least one member. That member will tell it about the others.
+    // Check that the joining node knows at least one current member, because it refuses connections
+    // from nodes that it does not know. One member is enough, because that member will introduce
+    // the others.
     const bool knows_member =
         std::any_of(status.peers().begin(), status.peers().end(),
                     [&](const auto& peer) { return now.find(peer.id()) != now.end(); });
@@ -285,8 +288,9 @@ Problem Changer::disk_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
   if (member.directory_id() == 0 || old == now.end()) return {};
-  // The user may be repeating a command that has already added this node, which is no error. Assume
-  // so if the existing member with this id has not moved, and the leader is connected to it.
+  // The group already has a member with this id. If that member has the same address and the leader
+  // is connected to it, assume that it is this very node. The user is then just repeating the
+  // command, which is no error.
   const bool has_moved =
       !old->second.address().empty() && old->second.address() != member.address();
   if (!has_moved && is_connected(leader_, member.id())) return {};
@@ -387,16 +391,18 @@ Problem Changer::find_targets(const MembersChange& change) {
     members[change.node].set_votes(true);
   } else if (change.verb == "move") {
     if (!is_member()) return unknown;
-    // Check the address first, because a mistyped one would cut the member off. If the group lost
-    // its majority as a result, it could not even commit a correction.
+    // First check that the node really answers at the new address. A typo would make the node
+    // unreachable for the others. That could cost the group its majority, and without a majority
+    // the typo could not be corrected.
     const Problem problem = meet_moved_node(fmt::format("{}={}", change.node, change.address));
     if (!problem.text.empty()) return problem;
     members[change.node].set_address(change.address);
   } else {
     // The command `replace` swaps the old node `change.node` for the new node `added`.
     const bool is_new = added.directory_id() != 0;
-    // If the new node is already a voter, assume that the user is repeating a command that has
-    // succeeded. The old node then need not be a member any more.
+    // The user may be repeating a `replace` command that has already succeeded. Assume so if the
+    // replacement node is already a voter. In that case, it is no error that the replaced node is
+    // gone.
     const bool is_done = members.contains(added.id()) && members[added.id()].votes();
     if (!is_member() && !is_done && change.node != added.id()) return unknown;
     const Problem problem = is_member() ? mistaken_node(change.node) : Problem();
@@ -413,8 +419,10 @@ Problem Changer::find_targets(const MembersChange& change) {
   return {};
 }
 
-// Returns the members after the next step from `now` towards `target`. If the step must wait for a
-// learner to catch up, returns `now`, and describes the progress in `delay`.
+// A membership change can take several steps: new nodes join as learners, and become voters later.
+// Given the current members (`now`) and the final ones (`target`), returns the members after the
+// next step. If a learner is still too far behind to become a voter, returns `now` and writes the
+// reason into `delay`.
 MemberMap Changer::next_step(const MemberMap& now, const MemberMap& target, Delay& delay) const {
   const net::Status::Peer unknown;
   const MemberMap next = step_towards(now, target);
@@ -424,7 +432,8 @@ MemberMap Changer::next_step(const MemberMap& now, const MemberMap& target, Dela
                                    [id = id](const auto& each) { return each.id() == id; });
     const net::Status::Peer& node = peer == leader_.peers().end() ? unknown : *peer;
     const uint64_t match = node.match_index();
-    // This step gives a vote to a learner, so the learner must have caught up.
+    // A learner may be promoted to a voter only when it is at most kLagMax entries behind the
+    // leader. Otherwise, the promotion must wait.
     if (match > 0 && match + kLagMax >= leader_.last_index()) continue;
     delay.received = match + node.snapshot_pieces_received();
     delay.reason =

@@ -119,7 +119,8 @@ std::string Survivor::open(const std::string& directory) {
 // a list. Returns an empty string on success, and otherwise an error message.
 std::string load_members(const std::vector<std::string>& pieces, const StateMachine& machine,
                          Members& members) {
-  // `machine` only tells the loader which kind of state machine has written the snapshot.
+  // The loader reads the snapshot into a new state machine of the same kind as `machine`. `machine`
+  // itself is not changed.
   SnapshotLoader loader(machine);
   for (const std::string& piece : pieces) {
     std::string error = loader.add(piece);
@@ -189,9 +190,9 @@ std::string Survivor::remove_others() {
   return error_;
 }
 
-// Asks the other voters whether they are running. If those that are, together with this node
-// (`survivor`), form a majority, returns an error message: a forced recovery would needlessly risk
-// losing data. Otherwise, returns an empty string.
+// Returns an error message if this node (`survivor`) and the other running voters still form a
+// majority. A forced recovery is then unnecessary, and could lose data. Otherwise, returns an empty
+// string.
 std::string find_majority(const Survivor& survivor, ClusterFlags flags) {
   flags.cluster = survivor.node_file().cluster();
   flags.group = survivor.node_file().group();

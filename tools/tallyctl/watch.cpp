@@ -159,8 +159,8 @@ class Watch {
   std::vector<Line> screen(const TerminalSize& size) const;
   // Returns a description of the cluster in a single line.
   std::string summary() const;
-  // Returns one text for each change in the cluster that the last call of add() has found, such as
-  // "no node leads".
+  // Returns a message for each change in the cluster since the previous poll, such as "no node
+  // leads".
   const std::vector<std::string>& news() const { return news_; }
 
  private:
@@ -268,8 +268,9 @@ void Watch::count(const net::Status& status, const net::Status& before, Buckets&
 bool Watch::add(std::vector<NodeAnswer> answers, Time asked_at) {
   news_.clear();
   previous_ = std::exchange(answers_, std::move(answers));
-  // Measure the interval from when the nodes were asked, so that a slow answer does not distort
-  // rates such as increments per second.
+  // Compute the time between the previous poll of the nodes and this one, which is needed for rates
+  // such as increments per second. Use the times at which we asked, so that a slow answer does not
+  // distort the rates.
   elapsed_ = asked_at - std::exchange(asked_at_, asked_at);
   const net::Status* leader = find_leader(answers_);
   const net::Status* leader_before = find_leader(previous_);

@@ -1,6 +1,6 @@
-// CrashReports catches crashes of a system other than Tally, and reports them as failures of the
-// simulated run. That system runs inside the simulator's process, so a crash would otherwise end
-// the simulator before it could explain the run.
+// CrashReports turns a crash in third-party code, such as another Raft library under test, into a
+// failure of the simulated run. That code runs in the simulator's process, so a crash would
+// otherwise kill the simulator before it could explain the run.
 #pragma once
 
 namespace tally::tools {

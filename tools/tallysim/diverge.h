@@ -17,8 +17,9 @@ namespace tally::tools {
 struct DivergeOptions {
   std::string a;  // the path of a tallysim program or of a capsule
   std::string b;
-  // When two tallysim programs are compared, both are started as `tallysim run` with these
-  // arguments, such as --seed=4. Not used when two saved runs are compared.
+  // `tallysim diverge` can run the same simulation with two builds of tallysim, such as an old and
+  // a new one. These arguments, such as --seed=4, select the simulation, and are passed to
+  // `tallysim run` in both builds. Not used when comparing two saved runs.
   std::vector<std::string> run_arguments;
 };
 

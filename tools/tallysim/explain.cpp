@@ -35,8 +35,9 @@ std::string prepare(const RunOptions& options, Loaded& loaded, sim::RunSpec& spe
   return spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
 }
 
-// If the failed run was saved in `directory`, fills in the fields of `run` that refer to the saved
-// file. `page` is the directory of the web page.
+// The HTML summary of a sweep lists the failed runs. If `run` was saved as a file in `directory`,
+// this function stores in `run` a link to the file, and the `replay` and `report` commands for it.
+// `page` is the directory to which the HTML summary is written.
 void add_capsule(const fs::path& directory, const fs::path& page, sim::FailedRun& run) {
   std::error_code error;
   const fs::path capsule = directory / fmt::format("seed-{}.capsule", run.seed);

@@ -11,8 +11,8 @@ namespace tally::tools {
 
 // Repeats the run that `options` selects, and prints the events that led to its failure. A long
 // explanation is shortened unless `all` is true.
-//
-// Returns the exit code for the verdict. A broken rule gives 1, even if the scenario expects it.
+// Returns tallysim's exit code, which is 1 if the run has failed, even if the scenario expects this
+// failure.
 int explain_command(const RunOptions& options, bool all);
 
 // Repeats a run, and writes what has happened into the file `out`. `format` is "html" for a web

@@ -148,12 +148,13 @@ class Debugger {
     return {.body = output.bytes};
   }
 
-  // Returns the JSON object that the web page (sim/page/play.js) needs to edit run `number`:
+  // The user can edit a run in a web page (sim/page/play.js), and each edit creates a new run with
+  // a new number. Returns the JSON that the page needs for run `number`:
   // - run: `number`.
-  // - before: the number of the run from which the user has made this one, or null.
-  // - tour: true if the page should offer its tutorial for beginners.
+  // - before: the number of the run before the last edit, or null if there was no edit.
+  // - tour: true if the page should offer its tutorial.
   // - scenario: the run as a Scenario message, without its faults.
-  // - faults: one array [is_on, description, Fault message] for each fault.
+  // - faults: [is_on, description, Fault message] for each fault.
   std::string controls_json(size_t number) const {
     // Maps the id of each fault to a pair: whether the fault is switched on, and the fault itself.
     std::map<int64_t, std::pair<bool, const sim::Fault*>> faults;
@@ -204,16 +205,17 @@ class Debugger {
     return json(200, fmt::format(R"({{"run":{}}})", runs_.size() - 1));
   }
 
-  // Estimates how likely run `number` is to fail, by repeating it with new random numbers for
-  // kOddsTime of real time. Returns how many repetitions there were, and how many failed like the
-  // original. `body` is the browser's JSON request.
+  // Estimates how likely run `number` is to fail, by repeating it with different random numbers
+  // until a time limit (kOddsTime, in real time) is reached. Returns the number of repetitions, and
+  // how many of them failed in the same way as the original. `body` holds the parameters as JSON.
   WebAnswer odds(size_t number, const std::string& body) const {
     simdjson::dom::parser parser;
     simdjson::dom::element wanted;
-    // The repetitions use new random numbers starting at this simulated time.
+    // The simulated time, in microseconds, at which the run switches to a different random seed.
     int64_t at_us = 0;
-    // The browser may ask several times for the same `at_us`. `first` says how many seeds its
-    // earlier requests have tried, so that this request can continue with the next seed.
+    // To estimate how often a run fails, we repeat it with many seeds, and the browser can spread
+    // this work over several requests. `first` is the number of seeds that were already tried, so
+    // that this request does not use them again.
     uint64_t first = 0;
     if (parser.parse(body).get(wanted) || wanted["at_us"].get(at_us) ||
         wanted["first"].get(first)) {
@@ -228,8 +230,8 @@ class Debugger {
     uint64_t failed_count = 0;
     do {
       ++count;
-      // Repeat the run, but switch to an untried seed at the time `at_us`. The sum skips the
-      // original seed, and also the `first` seeds that were tried earlier.
+      // Repeat the run, but switch to a new seed at the time `at_us`. Adding `first`, the number of
+      // seeds that earlier requests have tried, ensures that no seed is used twice.
       spec.redraw = {sim::VirtualTime(std::chrono::microseconds(at_us)), spec.seed + first + count};
       const sim::SeedReport report = runner.run(spec);
       if (report.verdict() == "violation" && sim::fingerprint(report) == failure) ++failed_count;

@@ -126,8 +126,9 @@ class EventTexts {
     CHECK(file_ != nullptr, "no memory for the run's events");
     spec.trail = file_;
     spec.trail_first = 1;
-    // A saved run contains hashes of only its first kMarkCountMax events. Later events cannot be
-    // compared with the replay one by one, so do not record them.
+    // We compare the replay with the original run event by event, using hashes that were saved with
+    // the original. These hashes exist only for the first kMarkCountMax events, so stop recording
+    // the replay's events after that many.
     spec.trail_last = sim::Digest::kMarkCountMax;
   }
   ~EventTexts() {

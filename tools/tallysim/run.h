@@ -25,7 +25,9 @@ struct RunOptions {
   // If true, the run regularly prints a hash of everything that has happened so far. Comparing
   // these hashes shows where two runs begin to differ.
   bool trail = false;
-  // With `trail`, a hash is printed after every event whose number is in this inclusive range.
+  // The option --trail FIRST..LAST helps to find the event at which two runs begin to differ. After
+  // each event in this range (inclusive), the run prints a hash of everything that has happened so
+  // far.
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
   bool json = false;

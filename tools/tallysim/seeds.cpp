@@ -48,8 +48,9 @@ std::string seeds_of_commit(std::string_view text, size_t plus, SeedRange& range
     return fmt::format(
         "--seeds {}: give ID+COUNT with a commit's 7 to 40 hexadecimal digits, or `commit`", text);
   }
-  // Hash the commit ID, so that different commits almost never share seeds. The shifts keep the
-  // result below half of kSeedMax, which leaves room for the seeds that follow.
+  // Use a hash of the commit ID as the first seed, so that different commits almost never share
+  // seeds. The shifts keep it below 2^52, so that the last seed of the range cannot exceed kSeedMax
+  // (2^53 - 1).
   range.first = (XXH3_64bits(id.data(), kIdDigits) >> 24) << 12;
   range.last = range.first + count - 1;
   return {};
@@ -88,9 +89,10 @@ std::string read_slurm(SlurmTask& task, bool& is_set) {
   return {};
 }
 
-// Slurm runs many copies (tasks) of this program, which split the seeds into `count` parts. Sets
-// `index` to this task's part, counting from 1. If `count` is 0, sets it to the number of tasks.
-// Returns an error message, or an empty string on success.
+// The job scheduler Slurm starts many copies (tasks) of this program, and each runs one part of the
+// seeds. Returns an error message, or an empty string on success.
+// - `index` (out): the part for this task, counting from 1.
+// - `count` (in/out): the number of parts. Pass 0 to get one part per task.
 std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& count) {
   // The user has said into how many parts to split the seeds, so task N runs part N. Ignore Slurm's
   // number of tasks, which is 1 when the user reruns a single task.
@@ -118,8 +120,9 @@ std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& cou
   return {};
 }
 
-// Finds out from the environment of a Slurm or Kubernetes job which part of the seeds it must run:
-// part `index` of `count`. Returns an empty string on success, and otherwise an error message.
+// Slurm or Kubernetes can start many copies of this program, which divide the seeds among them.
+// Reads the environment variables to find this copy's share: part `index` of `count`. Returns an
+// error message, or an empty string on success.
 std::string shard_of_job(uint64_t& index, uint64_t& count) {
   bool is_set = false;
   SlurmTask task;

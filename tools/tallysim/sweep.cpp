@@ -65,9 +65,8 @@ void on_interrupt(int) { interrupted = 1; }
     shared.running[worker].store(seed);
     sim::RunSpec spec;
     const std::string error = sim::make_run_spec(options.scenario, seed, options.assignments, spec);
-    // The seed determines the run's random parameters, and these may conflict with the user's
-    // options. tallysim has ruled out a conflict only for the first seed, so a later seed can still
-    // cause an error here.
+    // Each seed chooses its own random parameters, which may conflict with the user's options.
+    // tallysim checked only the first seed at startup, so this seed can still have a conflict.
     if (!error.empty()) {
       SeedReport report;
       report.set_seed(static_cast<int64_t>(seed));
@@ -370,9 +369,9 @@ class Sweep {
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
     if (system == nullptr) return;
     std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // Only events with a count of 0 are reported as untested, so add a 0 for each common Raft event
-    // that never occurred. But if not even a commit was seen, this system may not report such
-    // events at all.
+    // Add a count of 0 for each basic Raft event that never occurred, so that the summary lists it
+    // as untested. Skip this if no commit was seen, because the simulated system then may not
+    // report its events at all.
     if (counts.contains("committed")) {
       for (const NoteKind note : sim::kGeneralNotes) {
         counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);
