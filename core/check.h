@@ -11,8 +11,8 @@
 
 namespace tally {
 
-// A failed CHECK calls a handler of this type, and throws no exception itself. The handler must not
-// return. `message` has the form "file:line: CHECK(condition) failed: message".
+// A function that is called when a CHECK fails. It must not return. `message` has the form
+// "file:line: CHECK(condition) failed: message".
 using CheckHandler = void (*)(const std::string& message);
 
 // Replaces the handler for the whole process, and returns the previous one.

@@ -18,11 +18,9 @@ constexpr uint64_t mix(uint64_t state, uint64_t word) {
 }
 }  // namespace detail
 
-// Returns 64 pseudo-random bits that depend only on the arguments. Different arguments give
-// independent results.
-//
-// `stream` says what the bits are for, such as network delays. `keys` say which case is meant, such
-// as message 7 of node 2.
+// Returns 64 pseudo-random bits. The same arguments always give the same bits, and different
+// arguments give independent bits. Use one `stream` per purpose, such as network delays, and pass
+// details such as a message number in `keys`.
 template <class... Keys>
 constexpr uint64_t draw(uint64_t seed, uint64_t stream, Keys... keys) {
   uint64_t state = detail::mix(seed, stream);

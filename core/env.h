@@ -1,8 +1,10 @@
-// A node uses the outside world only through the interfaces Clock, Network and Disk. sim/ simulates
-// them and injects faults, and net/ implements them with the operating system.
+// This file defines a node's only interfaces to the outside world: Clock, Network and Disk. net/
+// implements them for real, and sim/ simulates them with faults.
 //
-// A node needs no locks, because only one thread at a time runs its code, including its callbacks.
-// A callback never runs inside the call that requested it, and never after the node was destroyed.
+// Both guarantee:
+// - Only one thread at a time runs the node, so it needs no locks.
+// - A callback never runs inside the call that requested it.
+// - No callback runs after the node is destroyed.
 #pragma once
 
 #include <cstddef>

@@ -40,9 +40,8 @@ struct NodeLimits {
   // twice. It stores at most this many keys. New commands are refused slightly before this limit
   // (see usable_keys()).
   uint64_t key_count_max = 1'000'000;
-  // The largest number of idempotency keys for one client IP address. A nearly full table may
-  // refuse new keys sooner, so that one client cannot take all the remaining room (see
-  // Keys::has_room_for()).
+  // All clients share one table of idempotency keys. To keep one client from filling it, each IP
+  // address may store at most this many keys, and fewer if the table is nearly full.
   uint64_t origin_key_count_max = 250'000;
 
   // The largest number of commands in one log entry. Commands that reach the leader at about the
@@ -64,9 +63,9 @@ struct NodeLimits {
 // Returns how many of `count_max` sessions ordinary clients may open: 90 %. The other 10 % are
 // reserved for the nodes themselves, which need sessions to execute the commands of Redis clients.
 constexpr uint64_t usable_sessions(uint64_t count_max) { return count_max - count_max / 10; }
-// Returns how many of `count_max` idempotency keys new commands may use: 95 %.
-// The other 5 % are for clients that ask "was my command executed?". Before the cluster answers
-// "no", it must store the command's key, so that it can reject the command if it still arrives.
+// New commands may use only 95 % of the `count_max` idempotency keys. The rest is for clients that
+// ask "was my command executed?". That command may still be in transit, so the cluster stores its
+// key to block it before answering "no".
 constexpr uint64_t usable_keys(uint64_t count_max) { return count_max - count_max / 20; }
 
 // The upper limit of NodeLimits::entry_command_count_max.

@@ -30,15 +30,15 @@ class MapCapture {
   // old value is saved. Pass the current value, or null if the element does not exist.
   void keep(KeyView key, const Value* value) {
     is_next_known_ = false;
-    // An element is about to change. There is no need to save its old value if the reader is
-    // already past this key, or if we saved the value at an earlier change.
+    // read() visits the keys in order, and needs their original values. If it has already passed
+    // this key, or the original value is already saved, there is nothing to do.
     const bool was_read = last_ && key <= KeyView(*last_);
     if (was_read || before_.find(key) != before_.end()) return;
     before_.emplace(key, value == nullptr ? std::nullopt : std::optional<Value>(*value));
   }
 
-  // Advances to the next key, and calls `use(key, value)` if that key existed when the capture
-  // began. `value` is the value from that time. Returns false if no keys are left.
+  // Call this until it returns false to iterate over the map as it was when this object was
+  // constructed. Each call passes at most one element to `use(key, value)`.
   template <class Use>
   bool read(Use use) {
     if (!is_next_known_) next_ = last_ ? map_.upper_bound(KeyView(*last_)) : map_.begin();
@@ -72,9 +72,8 @@ class MapCapture {
   // The key of the last element that read() has returned. Empty if read() has not returned any
   // element yet.
   std::optional<Key> last_;
-  // The memory pool for before_, which holds the old values of changed map elements. The pool frees
-  // them all at once when this object is destroyed. Freeing 100,000 values one by one would pause
-  // the program for about 50 ms.
+  // The saved old values are allocated from this pool, which makes destroying them fast. Without
+  // it, freeing 100,000 values would pause the program for about 50 ms.
   std::pmr::unsynchronized_pool_resource memory_;
   // read() goes through the map one element at a time. If an element changes before read() reaches
   // it, its original value is saved here. nullopt means that the element is new: it did not exist

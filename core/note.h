@@ -167,7 +167,7 @@ struct Note {
   uint64_t b = 0;
 };
 
-// Returns the event as a sentence for people, with its numbers filled in.
+// Returns a human-readable description of `note`.
 std::string note_text(const Note& note);
 
 }  // namespace tally

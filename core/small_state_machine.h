@@ -12,9 +12,8 @@ namespace tally {
 
 class SmallStateMachine : public StateMachine {
  public:
-  // Returns the whole state as bytes, which load() later gets in a single call. Equal states must
-  // give equal bytes. Return an empty string only for the initial state, because load() is not
-  // called for an empty string.
+  // Returns the whole state as one string, which load() can restore. Equal states must give equal
+  // strings. An empty string means "the initial state", and is never passed to load().
   virtual std::string save() const = 0;
 
   uint64_t hash() const final;

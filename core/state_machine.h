@@ -26,9 +26,9 @@
 
 namespace tally {
 
-// Reads the state of a state machine as a series of byte strings, called items. The state machine
-// decides what an item contains, for example one record. Equal states must give equal items in the
-// same order on all nodes.
+// To take a snapshot, a node reads the state machine's data through this interface. The state
+// machine splits its data into items as it likes, for example one per record. Equal states must
+// give the same items in the same order on all nodes.
 class SnapshotSource {
  public:
   virtual ~SnapshotSource() = default;
@@ -53,13 +53,10 @@ class StateMachine {
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state
   // machine that does not override this function has no such limit.
   virtual uint64_t record_count() const { return 0; }
-  // Returns how many records `command` would add. The node refuses the command if this exceeds its
-  // remaining room, `enough`.
-  //
-  // For example, if there is room for 100 records and the command can add at most 10, you may
-  // return 10 without counting. But never underestimate, and count exactly if your estimate exceeds
-  // the room.
-  // REQUIRES: command_error(command) is empty.
+  // The node has room for `enough` more records, and refuses a command that would add more. Return
+  // how many records `command` would add. If the command certainly fits, you may skip counting and
+  // return an upper bound that also fits.
+  // REQUIRES: `command` is valid (see command_error()).
   virtual uint64_t added_record_count(std::string_view command, uint64_t enough) const {
     static_cast<void>(command), static_cast<void>(enough);
     return 0;
@@ -91,10 +88,10 @@ class StateMachine {
   // Returns a new state machine of the same kind in its initial state.
   virtual std::unique_ptr<StateMachine> make_new() const = 0;
 
-  // Adds one item of a snapshot to the state. The items of a snapshot are added in their order.
-  // Returns an empty string, or a message that says what is wrong with the item. After an error,
-  // this object is never used again.
-  // REQUIRES: no command was applied to this object.
+  // To restore a snapshot, the node calls this function once for each item, in the original order.
+  // Return an empty string on success. If the item is invalid, return an error message, and the
+  // node will discard this state machine.
+  // REQUIRES: this state machine has not applied any command.
   virtual std::string load(std::string_view item) = 0;
 };
 

@@ -48,10 +48,8 @@ using NodeId = Tagged<struct NodeIdTag>;
 // The number that identifies the sender or receiver of a message. For a node, it equals the NodeId.
 // For a client's connection, it is kFirstClient or higher.
 using Endpoint = Tagged<struct EndpointTag>;
-// A client's IP address, used for limits per computer. 0: unknown, or exempt from the limits.
-//
-// Only the first half of an IPv6 address counts, because a computer can usually change the second
-// half freely.
+// A client's IP address as a number, or 0 if it is unknown or exempt from per-address limits. For
+// IPv6, only the first half is stored, because clients can usually change the rest.
 using Origin = Tagged<struct OriginTag>;
 
 // A 128-bit value that is unique in practice: either random bits, or the hash of a text.

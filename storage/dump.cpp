@@ -85,8 +85,7 @@ class Dump {
 
   const std::string_view bytes_;
   Identity& owner_;
-  // The id of the data directory, as found in this file or in a file that was read before it. 0:
-  // not known yet.
+  // The id of the data directory, or 0 if no file has revealed it yet.
   uint64_t directory_id_;
   // The number in the name of a segment file. 0 if this is another kind of file.
   const uint64_t number_;
@@ -271,8 +270,8 @@ std::string Dump::describe_snapshot(size_t at, const RecordView& record) {
       hash_ = snapshot_hash(hash_, record.payload);
       if (record.index != piece_count_ || record.term != hash_) blame("not the piece that follows");
       ++piece_count_;
-      // Print only the size of the snapshot piece. Its content can include the secrets with which
-      // clients prove that a session is theirs.
+      // Print only the size, not the content, because a snapshot can contain the clients' session
+      // secrets.
       return fmt::format("piece {}: {} bytes", record.index, record.payload.size());
     case RecordType::kSnapshotEnd:
       if (record.index != piece_count_ || record.term != hash_) blame("not the end that follows");

@@ -1,8 +1,6 @@
-// Turns a file of the data directory into readable text, for investigating damage.
-// - It accepts any bytes and never fails.
-// - It reports records that are invalid, misplaced or from another node. Unlike recovery, it does
-//   not try to tell damage from an unfinished write.
-// - It hides session secrets, which would let a reader take over a client's session.
+// Prints a storage file as text, for investigating damage. Accepts any bytes, and flags bad
+// records, even harmless ones left by a crash. Hides session secrets, so that nobody can take over
+// a session.
 #pragma once
 
 #include <string>

@@ -18,8 +18,8 @@ namespace tally {
 
 // The version of the log's format. This program refuses a log with any other version.
 inline constexpr uint64_t kLogFormatVersion = 10;
-// A segment file with fewer bytes than this is damaged. A crash cannot leave such a file, because a
-// segment gets its final name only once its full size is durable.
+// No valid segment file is smaller than this, not even after a crash. Recovery treats a smaller
+// file as damaged.
 inline constexpr uint64_t kSegmentBytesMin = 1024;
 inline constexpr size_t kSegmentRecordBytes = record_bytes(112);
 inline constexpr size_t kBatchRecordBytes = record_bytes(48);
@@ -36,13 +36,13 @@ struct LogPosition {
   friend auto operator<=>(const LogPosition&, const LogPosition&) = default;
 };
 
-// The first record of a segment file (type kSegment). The node writes it together with the
-// segment's first data.
+// The header at the start of every log file (segment). It is written together with the first data
+// in that file.
 struct SegmentHeader {
   uint64_t number = 0;  // the segment's number, which is also in the file's name
   Identity identity;    // the same in all segments of a data directory
-  // The position at which the data in the previous segment ends, or {0, 0} in the log's first file.
-  // The node syncs that data before writing this header, so recovery knows that it was durable.
+  // Where the previous segment's data ends, or {0, 0} if there is no previous segment. That data
+  // was synced before this header was written.
   LogPosition previous_end;
   // The newest term and vote that the log had stored before this segment began.
   HardState hard_state;
@@ -63,8 +63,8 @@ struct BatchHeader {
   // sector to the wrong place. So recovery accepts a header only if it finds the header at this
   // position.
   LogPosition own;
-  // The id of the data directory. It protects against forged headers: a client could put bytes that
-  // look like a header into a command, but it does not know this id, so recovery would ignore them.
+  // A client could send a command that looks like a header, to fool recovery. So every real header
+  // contains the id of the data directory, which clients do not know.
   uint64_t directory_id = 0;
   // Recovery must tell a write that a crash interrupted (harmless) from data that was corrupted
   // later (damage). This field makes that possible: the log had already been synced up to this
@@ -97,15 +97,15 @@ std::optional<uint64_t> segment_number(std::string_view name);
 
 // Each of these functions appends one record to `out`.
 void append_segment_record(const SegmentHeader& header, std::string& out);
-// Within a batch, the records after the header come in this order: kHardState, kReset, kWhole, log
-// entries. Each is optional.
+// To write a batch, append its header first. Then append the records that you need, in this order:
+// kHardState, kReset, kWhole, log entries.
 void append_batch_record(const BatchHeader& header, std::string& out);
 void append_hard_state_record(const HardState& hard_state, std::string& out);
 void append_whole_record(std::string& out);
 void append_reset_record(const EntryMark& base, std::string& out);
 
-// Each of these functions returns true if `record` has the right type and a valid form. In this
-// case, the second argument contains the values of the record.
+// Each of these functions decodes `record` into its second argument. It returns false if the record
+// has another type or is malformed.
 bool to_segment_header(const RecordView& record, SegmentHeader& header);
 bool to_batch_header(const RecordView& record, BatchHeader& header);
 bool to_hard_state(const RecordView& record, HardState& hard_state);

@@ -79,8 +79,7 @@ class LogRecovery {
     // a crash has interrupted cannot produce such records, so the file must have been damaged.
     kWrong,
   };
-  // Each write to the log begins with a header that says how far the log had already been synced.
-  // This struct holds that position (`proven`), as read from one header.
+  // What one header in the log claims: "everything before the position `proven` has been synced".
   struct Claim {
     LogPosition proven;
     // Where the header was found. Used only in error messages.
@@ -93,8 +92,7 @@ class LogRecovery {
     std::string file;
     uint64_t offset = 0;
     std::string reason;
-    // The index of the first log entry that may be damaged. Empty if the index was not known when
-    // the damage was found.
+    // The log index at which the damage begins, if known.
     std::optional<LogIndex> index;
   };
 
@@ -142,28 +140,26 @@ class LogRecovery {
   LogPosition end_;
   // The newest entry that has been replayed.
   EntryMark last_;
-  // How far the log is known to have been synced, according to headers found after the end of the
-  // valid data. For example, if the valid data ends at byte 500, but a later header says "synced up
-  // to byte 800", then synced data was damaged.
+  // How far the log is known to have been synced. If this says byte 800, but the valid data ends at
+  // byte 500, the log is damaged.
   Claim claim_;
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
   size_t first_ = 0;
-  // True once recovery has begun to read the log entries. From then on, an error message about
-  // damage can name the first entry that may be lost: the entry after `last_`.
+  // True once recovery has started reading log entries. Only then can an error message say at which
+  // entry the damage begins.
   bool replaying_ = false;
   // The positions at which the disk has reported a read error.
   std::vector<LogPosition> unreadable_;
 
-  // True if the node has replaced a damaged log with a new one, and still needs the lost entries
-  // from the leader. Recovery clears the flag when it reads the record that marks this repair as
-  // complete.
+  // True if the log was damaged earlier and its repair is unfinished: the node still needs the lost
+  // entries from the leader.
   bool repairing_ = false;
   // The number of the last batch that was replayed.
   uint64_t last_batch_ = 0;
 
-  // The position of the newest valid segment header or batch header found so far, and the term and
-  // vote in that header. If the log is damaged, the node begins a new log with this term and vote.
+  // A node must remember its term and vote even if its log is damaged. Every header in the log
+  // repeats both. So we track the newest valid header: its position, and its term and vote.
   LogPosition newest_;
   HardState newest_hard_state_;
   // The highest batch number in any valid header.
@@ -204,8 +200,8 @@ Recovered LogRecovery::run(LogTail& tail) {
 
 // ---- Handling a damaged log ----
 
-// Keeps track of the newest term and vote, and of the highest batch number. Call this for each
-// header, with its position in `at`. For a segment header, `batch` is 0.
+// Called for each header found in the log. Remembers the highest batch number, and the term and
+// vote of the newest header.
 void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
   newest_batch_ = std::max(newest_batch_, batch);
   if (at < newest_) return;
@@ -223,8 +219,8 @@ bool LogRecovery::check_readable() {
   return true;
 }
 
-// Reports damage if writes are missing at the end of the log. The log is written in numbered
-// batches, and this node is known to have written all batches up to number known_batch_.
+// Checks that the log has not lost its end. We know that batch number known_batch_ was written, so
+// a log that stops earlier is damaged.
 bool LogRecovery::check_reach() {
   if (last_batch_ >= known_batch_) return true;
   return damaged(
@@ -239,8 +235,8 @@ bool LogRecovery::check_reach() {
 
 // Prepares a new, empty log to replace the damaged one.
 void LogRecovery::prepare_repair(LogTail& tail) {
-  // Find the newest valid segment header or batch header. The new log takes its term and vote from
-  // there.
+  // The node must not forget its term and vote when it discards the damaged log. Every header in
+  // the log contains both. So scan all files for the newest header that is still valid.
   for (const SegmentFile& file : files_) {
     if (file.started) see_header({file.number, 0}, file.header.hard_state, 0);
     read_range(file, file.size);
@@ -299,8 +295,8 @@ std::string LogRecovery::index_before(uint64_t segment) {
     if (files_[i].number < segment) chain_.push_back(i);
     if (files_[i].number > segment && next == nullptr) next = &files_[i];
   }
-  // The damage was found while checking the files' headers, before any entry was read. To learn at
-  // which log index the damaged segment begins, read the segments before it now.
+  // We want to report the log index at which the damaged segment begins, but we cannot trust its
+  // header. So replay the earlier segments and see where they end.
   for (size_t i = 0; i < chain_.size() && replay_segment(i);) ++i;
   if (!chain_.empty() || segment == 1) {
     return fmt::format("at index {}", last_.index.value() + 1);
@@ -329,8 +325,8 @@ bool LogRecovery::read_headers() {
   }
   std::sort(files_.begin(), files_.end(),
             [](const SegmentFile& a, const SegmentFile& b) { return a.number < b.number; });
-  // First check that all files belong to this node. If the node was started with the wrong
-  // directory, it must report that, and not any damage in the files.
+  // Check that all files belong to this node before reporting damage. Otherwise, starting with the
+  // wrong directory could be mistaken for a damaged log.
   for (SegmentFile& file : files_) {
     read_header(file);
     if (result_.outcome == Recovered::Outcome::kRefused) return false;
@@ -439,9 +435,9 @@ std::string LogRecovery::missing_before(const SegmentFile& file) {
                      file.started ? "" : ", which holds no segment");
 }
 
-// Sets first_ to the first file of the current log. A node repairs a damaged log by beginning a new
-// log, and sets `begins_repair` in the header of the first new file. Older files may still exist,
-// but recovery ignores them.
+// When a log is damaged, the node starts a new log in a new file. The old files may still be on
+// disk. This function sets first_ to the file where the newest log begins, so that recovery skips
+// them.
 void LogRecovery::find_repair() {
   for (size_t i = 0; i < files_.size(); ++i) {
     if (files_[i].started && files_[i].header.begins_repair) first_ = i;
@@ -538,8 +534,8 @@ LogRecovery::Batch LogRecovery::parse_batch(LogPosition at, uint64_t limit) {
     return Batch::kWrong;
   }
   batch_number_ = header.number;
-  // The batch can extend beyond the end of the file if it was too large for the preallocated space,
-  // and a crash interrupted the write before the file had grown.
+  // The header may announce more bytes than the file holds. This happens if a crash interrupts a
+  // large write that was growing the file.
   if (header.body_bytes > rest.size() - consumed) return Batch::kBroken;
   batch_bytes_ = consumed + header.body_bytes;
   const Batch body = parse_body(rest.substr(consumed, header.body_bytes));
@@ -670,8 +666,8 @@ bool LogRecovery::judge_rest(LogTail& tail) {
   const size_t first = chain_.empty() ? first_ : chain_.back();
   for (size_t i = first; i < files_.size(); ++i) {
     const SegmentFile& file = files_[i];
-    // Read the file into content_. Skip this for the file in which the valid log ends, because
-    // content_ still holds that file.
+    // We have just read the file that contains the end of the log, and it is still in memory. Only
+    // the other files need to be read.
     if (file.number != end_.segment) read_range(file, file.size);
     const uint64_t from = file.number == end_.segment ? end_.offset : 0;
     const uint64_t rest_bytes = used_bytes(std::string_view(content_).substr(from));
@@ -679,18 +675,15 @@ bool LogRecovery::judge_rest(LogTail& tail) {
       collect_claims(file, from);
       cut(file, from, rest_bytes);
     } else if (file.number == end_.segment) {
-      // Only zeros follow the end of the log in this file, so new entries can be appended here. If
-      // a crash had left an unfinished write, the log would continue in a new file, to avoid
-      // overwriting it.
+      // The rest of this file contains only zeros, so the node can safely keep appending to it.
       tail.capacity = file.size;
     } else if (i + 1 == files_.size() && file.size == segment_bytes_) {
       tail.has_spare = true;
       --tail.last_number;
     }
   }
-  // `claim_.proven` is the furthest position that any header records as synced, and `end_` is where
-  // the valid data ends. If the valid data ends before the synced position, durable data was lost,
-  // so the log is damaged. Zeros or a half-finished write after the synced position are harmless.
+  // Check that all synced data is still there. If the log was synced up to byte 800, but is valid
+  // only up to byte 500, it is damaged.
   if (claim_.proven <= end_) return true;
   const bool in_last = claim_.proven.segment == end_.segment;
   return damaged(segment_name(claim_.proven.segment), in_last ? end_.offset : 0,
@@ -707,9 +700,8 @@ Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_byt
 
 namespace {
 
-// Returns the state from which the node begins a new, empty log after it has found damage. `tail`
-// describes the damaged log. The result lists that log's files as obsolete. Nothing is written to
-// the disk yet.
+// Returns the state for a new, empty log that replaces the damaged log `tail`. The old files are
+// only marked for later removal.
 LogTail begin_anew(LogTail&& tail) {
   LogTail fresh;
   fresh.repair_owed = true;

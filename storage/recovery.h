@@ -27,15 +27,14 @@
 
 namespace tally {
 
-// Says where the log on the disk ends, and what else the class Wal must know to append to it. Not
-// valid if recovery has ended with kRefused.
+// After recovery has read the log, the node must continue writing where the log ends. This struct
+// tells it how. Do not use it if the outcome of recovery is kRefused.
 struct LogTail {
   // The position just after the last complete and valid write to the log. {0, 0} if the log has no
   // file yet.
   LogPosition end;
-  // After a restart, the node normally keeps appending to the log's last file, and this is that
-  // file's size in bytes. If there is no such file, or a crash left a half-finished write at its
-  // end, the value is 0, which tells the node to start a new file.
+  // How many bytes the log's last file can hold in total. It is 0 if there is no such file, or if
+  // it ends with a half-finished write. The node then starts a new file.
   uint64_t capacity = 0;
   // The number of the newest segment file, not counting an unused file that was created in advance
   // (see `has_spare`).
@@ -57,23 +56,21 @@ struct LogTail {
   // True if the log ends before the snapshot's last entry, or has a different entry at that index.
   // The next write must then discard the log, and begin a new one right after the snapshot.
   bool reset_owed = false;
-  // True if the next file of the log (the spare segment) is ready. Its number is last_number + 1,
-  // it has the right size, and it contains only zeros.
+  // True if recovery found a spare file: the next log file, already filled with zeros but not used
+  // yet.
   bool has_spare = false;
   // True if the log is damaged. The next write then begins a new log in a new file.
   bool repair_owed = false;
-  // When a log is damaged, the node begins a new one. These are the numbers of the segment files
-  // that are left over from the damaged logs. The files are removed when the node has recovered its
-  // lost entries.
+  // A node replaces a damaged log with a new one, but keeps the old files until the repair is
+  // complete. These are the numbers of the old files.
   std::vector<uint64_t> obsolete;
 };
 
-// Reads the log from disk and checks it for damage. Blocks until it is done.
-// - `expected`: the node that the log must belong to.
+// At start-up, this function reads the log and checks that it is undamaged and belongs to
+// `expected`. It blocks until done, and stores in `tail` where to continue writing.
 // - `segment_bytes`: the size of a new log file.
-// - `known_batch`: writes to the log (batches) are numbered, and the caller knows that the write
-//   with this number happened. A log that ends earlier is damaged.
-// - `tail`: receives what the caller needs to append to the log.
+// - `known_batch`: the number of a write that is known to have happened. A log that ends earlier is
+//   damaged.
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 

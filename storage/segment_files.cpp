@@ -110,8 +110,8 @@ void SegmentFiles::maybe_remove() {
     const bool free = begun_.size() >= 2 && begun_[1].last_before <= released_ &&
                       begun_[1].number <= open_number_;
     if (!free) return;
-    // Always remove the lowest-numbered file. This may be a leftover that is not part of the log,
-    // because a crash left it without a valid header.
+    // A crash can leave behind a file that never became part of the log. Such a file must be
+    // removed too. So always pick the oldest file on disk, whether or not it belongs to the log.
     removing_ = Removing::kOldest;
   }
   disk_.remove(removing_name(), kRemove);

@@ -78,8 +78,9 @@ class SegmentFiles {
     // The disk call has failed.
     kFailed,
   };
-  // SegmentFiles starts disk calls that run in the background. Call this function when one of them
-  // has completed. `log_end` is the position at which the log ends.
+  // This class creates and removes files in the background. Whenever one of its disk calls
+  // completes, pass the result to this function, which starts the next step. `log_end` is where the
+  // log ends now.
   Result on_disk_done(DiskToken token, DiskStatus status, const LogPosition& log_end);
   // Returns a text that says what the disk call `token` was meant to do, such as "removal of
   // wal-0000000000000001". If the call fails, the error message contains this text.
@@ -97,12 +98,12 @@ class SegmentFiles {
     kRemove,
     kSyncRemoval,
   };
-  // The state of the next log file, which is filled with zeros before the log needs it:
-  // - kNone: work on the file has not begun.
-  // - kPreparing: the file is being created, filled or synced.
-  // - kPaused: the file is partly filled. More zeros are written when the log has grown.
-  // - kReady: the log can use the file.
-  // - kNoRoom: the disk has no room for the file.
+  // The progress of filling the next log file with zeros in advance:
+  // - kNone: not started.
+  // - kPreparing: a disk call is in progress.
+  // - kPaused: partly filled, and waiting for the log to grow.
+  // - kReady: finished.
+  // - kNoRoom: stopped because the disk is full.
   enum class Spare : uint8_t { kNone, kPreparing, kPaused, kReady, kNoRoom };
   // Says which log file is being removed: none, the oldest file of the current log, or a file left
   // over from a damaged log (the first in obsolete_).
@@ -120,9 +121,8 @@ class SegmentFiles {
 
   uint64_t open_number_ = 0;
   std::string open_name_;
-  // The offset at which this process began to write in the current file. It is 0 unless the file
-  // was already in use before a restart. The less room was left, the faster the next file must be
-  // prepared.
+  // The offset in the current file at which writing resumed after a restart. 0 if this process
+  // began the file itself.
   uint64_t resumed_at_ = 0;
   // The number of the log's newest segment file. The spare segment, which is prepared in advance
   // and not in use yet, has the number last_number_ + 1.

@@ -21,8 +21,8 @@ constexpr size_t kEndBytes = record_bytes(0);
 // A new snapshot file is synced each time it has grown by this many bytes. Otherwise, a lot of
 // unsynced data could pile up and delay the syncs of the log, which uses the same disk.
 constexpr uint64_t kSyncBytes = uint64_t{1} << 20;
-// Each disk call is identified by a number, its token. The calls that read_piece() makes have this
-// token or a higher one. All other calls have lower tokens.
+// Every disk call is tagged with a number, its token. When a call completes, we must know whether
+// it came from read_piece(). So those calls, and no others, use tokens from this value upwards.
 constexpr DiskToken kFirstRead = DiskToken{1} << 62;
 
 void append_header(const Identity& identity, const EntryMark& last, std::string& out) {
@@ -166,8 +166,8 @@ void SnapshotStore::start(const Identity& identity, StorageClient* client) {
 void SnapshotStore::begin(const EntryMark& last) {
   CHECK(!newest_ || last.index >= newest_->last.index, "a snapshot up to {} after one up to {}",
         last.index.value(), newest_->last.index.value());
-  // The disk may still be writing data of the previous snapshot from the buffer. In that case, keep
-  // that buffer alive, and give the new snapshot another one.
+  // If the disk is still writing the previous snapshot from this buffer, keep the buffer alive, and
+  // use a new one for this snapshot.
   if (in_flight_) {
     retired_.emplace(generation_, std::move(buffer_));
     buffer_ = std::make_unique<std::string>();

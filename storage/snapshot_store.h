@@ -80,13 +80,13 @@ class SnapshotStore {
   // shows who made the call. The SnapshotStore uses the tokens from kFirstToken upwards.
   static constexpr DiskToken kFirstToken = 1 << 8;
   void on_disk_done(DiskToken token, DiskStatus status);
-  // Returns true if the disk call that `token` identifies is a sync made by this store. This also
-  // works if the store has since stopped writing that snapshot.
+  // Returns true if `token` belongs to one of this store's disk syncs, even a sync for an abandoned
+  // snapshot.
   static bool is_sync(DiskToken token);
 
  private:
-  // The purpose of a disk call. The purposes are listed roughly in the order in which the store
-  // makes these calls when it writes a snapshot.
+  // Writing a snapshot takes several kinds of disk calls. This enum lists them, roughly in the
+  // order in which they happen.
   enum class Step : uint8_t {
     kCreate = 1,
     kTruncate,
@@ -144,8 +144,7 @@ class SnapshotStore {
   // The number of the current attempt to write a snapshot. Each disk call is tagged with this
   // number, so that the store can ignore late results that belong to an abandoned attempt.
   uint64_t generation_ = 0;
-  // True if the temporary file exists. It contains the new snapshot, and is renamed when the
-  // snapshot is complete.
+  // True once the temporary file for the new snapshot has been created.
   bool created_ = false;
   SnapshotId writing_;
   std::vector<uint64_t> writing_offsets_;
@@ -158,8 +157,7 @@ class SnapshotStore {
   uint64_t offset_ = 0;
   // How many bytes have been written since the last sync.
   uint64_t unsynced_bytes_ = 0;
-  // The store checks a finished snapshot file by reading it back, one record at a time. This is the
-  // number of records that it has read so far. Each piece of the snapshot is one record.
+  // How many records of the new snapshot file the store has read back so far, to verify the file.
   uint64_t read_back_count_ = 0;
   // After writing a snapshot file, the store reads it again to verify it. This is the hash of the
   // data read so far. In the end, it must equal the hash of the data that was written.

@@ -78,14 +78,13 @@ void Wal::encode(const StorageWrite& write) {
   } while (next < write.entries.size());
 }
 
-// Encodes one batch with as many entries as fit, beginning with the entry at position `first`.
-// Returns the position of the first entry that is not in the batch.
+// Encodes as many entries as fit into one batch, starting at write.entries[first]. Returns the
+// index at which the next batch must start.
 size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   const bool with_hard_state = first == 0 && write.hard_state.has_value();
   const size_t entry_count = write.entries.size() - first;
-  // Some space at the end of each log file is reserved, so that elections work even on a full disk.
-  // Only an election's writes may use it: those without entries (a new term and vote), or with just
-  // a no-op entry.
+  // Only a vote, a new term or a single no-op may use the log file's reserved space. This keeps
+  // elections working when the disk is full.
   const bool may_use_reserve =
       entry_count == 0 || (entry_count == 1 && write.entries[first].type == EntryType::kNoop);
   const uint64_t reserved = may_use_reserve ? 0 : segment_reserve_bytes(config_.segment_bytes);
@@ -232,8 +231,8 @@ void Wal::maybe_remove_segment() {
 void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
   if (disk_token >= SnapshotStore::kFirstToken) {
     if (status != DiskStatus::kOk && SnapshotStore::is_sync(disk_token)) {
-      // A failed sync may mean that the disk loses data. So stop the log, even though this sync was
-      // only for a snapshot.
+      // The sync of a snapshot failed, so the disk may be losing data. The log is on the same disk,
+      // so stop writing the log too.
       if (failure_.empty()) stop(fmt::format("sync of a snapshot failed: {}", to_string(status)));
       return;
     }
@@ -256,7 +255,8 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
     return;
   }
   if (status != DiskStatus::kOk) {
-    // Any other failure stops the log for good. In particular, a failed sync is never repeated.
+    // Give up on the log for good. Retrying a failed sync is unsafe, because the retry can succeed
+    // even though the data is gone.
     stop(fmt::format("{} of {} failed: {}", token == kLogWrite ? "write" : "sync",
                      segments_.open_name(), to_string(status)));
     return;

@@ -62,9 +62,8 @@ class Wal final : public Storage, private DiskClient {
   // REQUIRES: config.segment_bytes >= kSegmentBytesMin.
   Wal(Disk& disk, const WalConfig& config);
 
-  // Locks the data directory, registers for the disk's callbacks, and reads the log. Writes
-  // nothing. `expected` names the node to which the directory should belong. If the directory is
-  // empty, the first write() stores `expected` in it.
+  // Locks the data directory and loads the log, but changes nothing on disk. `expected` is the node
+  // that should own the directory, or will own it if it is still empty.
   Recovered recover(const Identity& expected, StorageClient* client) override;
 
   // Writes `write` to the log, and tells the StorageClient when it is durable. Once a disk call has
@@ -98,16 +97,15 @@ class Wal final : public Storage, private DiskClient {
   // grows with every write. It is never reset, not even when the node restarts or replaces a
   // damaged log.
   uint64_t durable_batch() const { return durable_batch_; }
-  // Returns the position at which the next batch will be written, after all writes that are still
-  // in flight. This is meant for reports and tests.
+  // For reports and tests: returns where the log will end once all pending writes have completed.
   LogPosition end() const { return end_; }
 
  private:
-  // Wal passes a token with each disk call, so that it can tell which call has completed. At most
-  // one of these three calls is in flight at a time.
+  // Identifies a disk call, so that Wal knows which call has completed. Only one of these calls is
+  // in flight at a time.
   enum Token : DiskToken { kLogWrite = 1, kLogSync, kRefusal };
-  // One disk write, which contains one batch of records. If it is the first write to a segment
-  // file, it begins with the file's header. The bytes to write start at buffer_[begin].
+  // One disk write. It contains one batch of log records, preceded by the file header if it starts
+  // a new file.
   struct Part {
     LogPosition at;
     size_t begin = 0;
@@ -135,13 +133,12 @@ class Wal final : public Storage, private DiskClient {
   const WalConfig config_;
   // The object to notify when a write has completed. Set by recover().
   StorageClient* client_ = nullptr;
-  // True once recover() has read the log and accepted it. Only then may the log be written.
-  // recover() also accepts a damaged log that still has to be repaired.
+  // Whether write() may be called. Set by recover() if the log is intact or can be repaired.
   bool writable_ = false;
   // True while a damaged log is being repaired. It becomes false when the write that ends the
   // repair begins, without waiting for that write to complete.
   bool repairing_ = false;
-  // True if the log is damaged. The next write must then begin a new log.
+  // True if the next write must start a new log, because the old log is damaged.
   bool repair_owed_ = false;
   // True while a write is in flight.
   bool busy_ = false;
@@ -161,9 +158,8 @@ class Wal final : public Storage, private DiskClient {
   std::optional<EntryMark> reset_owed_;
   // The position of the next batch.
   LogPosition end_;
-  // The total size in bytes of the log file that we are appending to. 0 if there is no file that we
-  // can append to, so the next write must start a new one. This happens when the log is new, or
-  // when a crash interrupted the last write.
+  // How many bytes the current log file can hold in total. If 0, the next write must start a new
+  // file.
   uint64_t capacity_ = 0;
   // The number of the newest batch that is durable.
   uint64_t durable_batch_ = 0;

@@ -603,9 +603,8 @@ class CliTest(unittest.TestCase):
         ran = Ran("diverge", a, self.write("b.capsule", without_marks(text)))
         self.assertEqual(ran.code, VIOLATION)
         self.assertIn("is one of 257..320", ran.out)
-        # The recording of a run has a hash for each event (four hex digits each, 64 per `marks`
-        # line). Change one hash in a copy. `tallysim diverge`, which compares two recordings, must
-        # then name exactly that event.
+        # Change the hash of one event in a copy of the recording. `tallysim diverge` must name
+        # exactly that event as the first difference.
         marks = re.findall(r'^marks: "(.*)"', text, re.M)
         other = marks[4][:40] + ("ffff" if marks[4][40:44] == "0000" else "0000") + marks[4][44:]
         ran = Ran("diverge", a, self.write("b.capsule", text.replace(marks[4], other)))
@@ -622,9 +621,8 @@ class CliTest(unittest.TestCase):
         changed = self.capsule().replace("heartbeat_ms: 5", "heartbeat_ms: 6")
         other = self.write("b.capsule", changed)
         ran = Ran("diverge", a, other)
-        # We edited only the heartbeat setting in the second file, and left its recorded events as
-        # they were. So `tallysim diverge`, which compares the two files, finds no event that
-        # differs. It must still warn that the settings differ.
+        # The two recordings have identical events, so the comparison succeeds. But it must warn
+        # that their heartbeat settings differ.
         self.assertEqual(ran.code, OK)
         self.assertIn("not the same run:", ran.out)
         self.assertIn("heartbeat_ms: 6", ran.out)
@@ -663,9 +661,8 @@ class CliTest(unittest.TestCase):
             self.assertEqual([part("auto", **task) for task in tasks], thirds, tasks)
         self.assertEqual([part("auto/3", **task) for task in slurm(1, 3)], thirds)
         self.assertEqual(part("auto/3", JOB_COMPLETION_INDEX="1"), thirds[1])
-        # "auto/3" splits the seeds into three parts, and picks one by the task id from the Slurm
-        # job scheduler. If a user reruns only task 3, it must get the third part again, although it
-        # is now the job's only task.
+        # A Slurm job runs three tasks, each with a third of the seeds. Suppose that task 3 fails
+        # and is rerun alone. It must get the same third as before.
         self.assertEqual(part("auto/3", **slurm(3, 3)[0]), thirds[2])
 
         def refused(shard, *named, **environment):

@@ -151,8 +151,8 @@ class Page(DebuggerTest):
         self.wait_for("faults.length === 1 && earlier !== null")
         self.assertRegex(self.browser.evaluate("faults[0].text"), r"crash n2 for \d+ ms")
         self.assertAlmostEqual(self.browser.evaluate("faults[0].begin"), 400000, delta=10000)
-        # The debugger has now simulated the run again, with the added crash. Until this crash
-        # begins, the new run must be the same as the previous one.
+        # The runs with and without the crash must be identical until the crash begins. So their
+        # first difference (`earlier.at`) must not come sooner.
         self.assertGreaterEqual(self.browser.evaluate("earlier.at"),
                                 self.browser.evaluate("faults[0].begin"))
 
@@ -196,8 +196,8 @@ class Page(DebuggerTest):
         self.browser.click("#odds")
         self.wait_for("!isCounting")
         self.assertIn("100 % of the runs fail", self.browser.text(".news"))
-        # Leave the page while the debugger still runs. Otherwise the page's last request to the
-        # debugger would fail, and the browser would report an error.
+        # Leave the page before the test stops the server. Otherwise, the page's next request would
+        # fail, and the browser would report an error.
         self.open("about:blank")
 
     def test_the_tour_leads_through_an_election(self):
@@ -214,8 +214,8 @@ class Page(DebuggerTest):
         # each step finds its event.
         for story in range(self.browser.evaluate("STORIES.length")):
             scenario = self.browser.evaluate(f"STORIES[{story}].scenario")
-            # A guided tour (an item of STORIES) may ask the user to disconnect the leader. Do this
-            # for the user, by adding a network partition to the tour's scenario.
+            # Some guided tours ask the user to disconnect the leader. This test has no user to do
+            # that. So add a network partition to the scenario instead.
             if self.browser.evaluate(f"STORIES[{story}].steps.some((step) => step.task)"):
                 scenario["fault"] = [{"kind": "PARTITION", "trigger": {"at_ms": 600},
                                       "duration_ms": 700, "target": [{"node": 1}]}]

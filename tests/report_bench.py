@@ -14,7 +14,8 @@ import tempfile
 
 from report_test import Browser, tallysim
 
-# Zooms in and out again, a little in each frame. Returns how many milliseconds each frame took.
+# JavaScript that measures how smoothly the page zooms. It zooms in and out for 40 frames, and
+# returns each frame's duration in milliseconds.
 ZOOM = """
     const done = arguments[0], times = [];
     let before = 0;

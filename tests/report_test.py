@@ -511,9 +511,8 @@ class Page(unittest.TestCase):
         marks = "[...document.querySelectorAll('#logs tr:last-child i')].map((mark) => mark.title)"
         self.assertRegex(" ".join(self.browser.evaluate(marks)), r"^n\d: written$")
 
-        # Go to the end of the run. The page's table now shows only the newest log entries, so click
-        # "earlier" until it shows them all. Then check that the table marks the entry `index` as
-        # applied on three nodes.
+        # Go to the end of the run and expand the log table, to check that three nodes have applied
+        # the entry by then.
         self.browser.evaluate("goTo(run.lines.at(-1)[0])")
         self.assertEqual(self.browser.evaluate("document.querySelectorAll('#logs tr').length"), 21)
         while self.browser.evaluate("!byId('earlier').hidden"):

@@ -294,8 +294,8 @@ def unordered_names(code):
 
 # ---- Self-test ----------------------------------------------------------------------------------
 
-# Each sample consists of a path, a text, and the rules that must report an error in it. The line
-# `#pragma once` is added to headers automatically.
+# The self-test runs the checks on these bad files. Each entry gives a file's path, its content, and
+# the rules that must reject it. Headers get `#pragma once` automatically.
 BAD = [
     ("core/a.cpp", '#include "storage/log.h"', ["include-direction"]),
     ("storage/a.cpp", '#include "sim/world/world.h"', ["include-direction"]),

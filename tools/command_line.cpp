@@ -55,7 +55,8 @@ std::vector<std::string> protect_negative_numbers(const CLI::App& app,
     if (takes_value && i + 1 < words.size()) front.push_back(words[++i]);
   }
   if (back.empty()) return words;
-  // CLI11 never treats a word after "--" as a flag.
+  // Put the negative numbers after "--", so that the argument parser does not mistake them for
+  // flags.
   front.emplace_back("--");
   front.insert(front.end(), back.begin(), back.end());
   return front;

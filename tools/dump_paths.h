@@ -7,11 +7,11 @@
 
 namespace tally::tools {
 
-// Prints the files in `paths` as text. A directory stands for its log files and snapshots. Returns
-// an error message if a path cannot be read, and otherwise an empty string.
+// Prints log files and snapshots in readable form. Each path is a file or a directory of such
+// files.
 //
-// Sets `wrong` to the number of problems that the output marks with "!!", such as damaged records
-// or missing log files (see storage/dump.h).
+// Problems, such as damaged records or missing files, are marked with "!!" and counted in `wrong`.
+// Returns an empty string, or an error message if a path cannot be read.
 std::string dump_paths(const std::vector<std::string>& paths, size_t& wrong);
 
 }  // namespace tally::tools

@@ -22,9 +22,8 @@ namespace tally {
 int simulate(int argc, char** argv, const StateMachine& machine,
              const sim::SimpleWorkload& workload);
 
-// The main function of the program tallysim: simulates Tally's built-in counters, and returns the
-// exit code. Besides the usual subcommands, it offers `check`, which reads a recording of requests
-// to a counter service and says whether the answers were correct.
+// The main function of tallysim, which simulates Tally's built-in counters. It has an extra
+// subcommand, `check`, that verifies recorded requests and answers. Returns the exit code.
 int simulate(int argc, char** argv);
 
 // Runs the simulator's command line for a replicated system other than Tally, and returns the exit

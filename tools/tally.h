@@ -38,9 +38,8 @@ typedef struct tally_machine {
   // Answers a query, and returns 1. If the query is not valid, appends an error message to `reply`
   // instead, and returns 0.
   int (*read)(void* state, const char* query, size_t size, tally_bytes* reply);
-  // Appends the whole state to `saved`. Equal states must give equal bytes. If you append nothing,
-  // Tally skips `load` and restores the initial state. So append at least one byte for any other
-  // state.
+  // Serializes the whole state into `saved`. Equal states must give equal bytes. Write at least one
+  // byte, because Tally takes empty output to mean the initial state and does not call `load`.
   void (*save)(void* state, tally_bytes* saved);
   // Restores `state` from the bytes that `save` has written. `state` is a new state from `create`.
   // If the bytes are invalid, appends a message to `error` that says what is wrong.
@@ -54,8 +53,8 @@ typedef struct tally_workload {
   // number must always give the same bytes.
   void (*command)(uint64_t random, tally_bytes* command);
   void (*query)(uint64_t random, tally_bytes* query);
-  // A second, simpler version of the state machine, which you have written independently, or NULL.
-  // The simulator compares its replies with those that the clients got.
+  // To find bugs in your state machine, you can write a second, simpler version independently. The
+  // simulator then checks that both versions give the same replies. NULL if you have none.
   const tally_machine* model;
 } tally_workload;
 

@@ -60,8 +60,8 @@ constexpr std::string_view kExpiredKey =
 // group. The leader may be a new node that is not listed in --peers.
 constexpr Duration kLookUpAfter = std::chrono::milliseconds(500);
 
-// If most nodes are down, `get` gives up after this time instead of waiting for --timeout-ms. The
-// time is long enough for nodes that have only just restarted to elect a leader.
+// How long `get` keeps trying when most nodes are down. This is enough time for nodes that have
+// just restarted to elect a leader.
 constexpr Duration kNoMajorityPatience = std::chrono::seconds(1);
 
 struct IncFlags {
@@ -109,8 +109,8 @@ bool is_expired_own_key(std::string_view key) {
   if (!key.starts_with(kOwnKeyPrefix)) return false;
   key.remove_prefix(kOwnKeyPrefix.size());
   const auto generated_at = parse_time(fmt::format("{}s", key.substr(0, key.find('-'))));
-  // The cluster forgets an idempotency key after kOwnKeyLifetime. Assume that this happens 10 %
-  // earlier, because the leader's clock may run slightly faster than the clock of this computer.
+  // Treat the key as expired after 90% of its lifetime, because the leader's clock may run slightly
+  // faster than ours.
   return generated_at &&
          std::chrono::seconds(seconds_since_1970()) - *generated_at > kOwnKeyLifetime * 9 / 10;
 }
@@ -411,8 +411,8 @@ int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags&
   };
   return operate(flags, cluster, Client::Execute{.command = command, .identity = keyed},
                  [&](const CtlClient& client, const Client::Done& done, bool refused) {
-                   // If the cluster has no room for another idempotency key, send the increment
-                   // again without one. But never drop a key that the user has chosen.
+                   // If the cluster cannot store any more idempotency keys, retry without a key. Do
+                   // this only if tallyctl generated the key, not the user.
                    if (done.reason == Reason::kKeysFull && done.outcome == Outcome::kNotApplied &&
                        inc.key.starts_with(kOwnKeyPrefix)) {
                      return operate(flags, cluster, Client::Execute{command}, tell_value);
@@ -421,8 +421,8 @@ int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags&
                  });
 }
 
-// Makes `cluster` contain only `node`, with its current address. Returns an empty string on
-// success, and an error message if the node does not belong to the group.
+// Implements --node. Looks up the current address of `node`, and drops all other nodes from
+// `cluster`. Returns an empty string, or an error message if `node` is not a member of the group.
 std::string keep_only(uint64_t node, Cluster& cluster) {
   cluster = with_new_members(std::move(cluster));
   std::string role;
@@ -772,8 +772,8 @@ int run(int argc, char** argv) {
 }  // namespace
 }  // namespace tally::tools
 
-// Runs the command, and then checks that its result was written to stdout. If writing has failed,
-// the caller has not seen the result. The exit code "done" is then replaced by "outcome unknown".
+// A command can succeed even though writing its result to stdout fails. The caller then does not
+// know the result. So in that case, exit with "outcome unknown" instead of "done".
 int main(int argc, char** argv) {
   const int code = tally::tools::run(argc, argv);
   if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return code;

@@ -119,7 +119,7 @@ class Pipe {
 
   Link& link() const { return link_; }
   bool broken() const { return broken_; }
-  // Returns true if the target has ended the connection, or has refused it.
+  // Returns true if the server behind the proxy has closed or refused this connection.
   bool lost_target() const { return streams_[1].ended; }
   void abort() { broken_ = true; }
 
@@ -259,8 +259,8 @@ class Proxy {
         if (may_refuse && link.listener != nullptr && refuses(link.target)) link.listener.reset();
       }
       for (auto& [name, link] : links_) {
-        // Skip ports that are still open. The proxy closes a port while its target node is down,
-        // and this loop reopens such ports.
+        // While a node is down, the proxy closes that node's port. This loop reopens such ports, so
+        // it has nothing to do for an open port.
         if (link.listener != nullptr) continue;
         // Start listening again once the node behind the proxy (link.target) is back. Also do so if
         // the link is set to block traffic, because it then accepts connections whether or not the

@@ -30,9 +30,8 @@ void Client::start(Time now, uint64_t operation_id, Operation operation) {
   request.ends_at = now + config_.operation_timeout;
   request.wake_at = now;
   if (now < due_) {
-    // No older request has reached its time for a retry or a timeout, so only the new request needs
-    // attention. Handle it here, which is faster than calling settle() to go through every open
-    // request.
+    // Fast path: no retry or timeout is due yet, so skip the other requests and handle only the new
+    // one.
     maybe_leave_session(now);
     maybe_open_session();
     if (now < due_) {
@@ -100,8 +99,8 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
         on_rejection(now, request, response);
         break;
       }
-      // Ignore a failure that belongs to an old attempt. The client has given up on that attempt,
-      // and has already recorded whether it may have been applied.
+      // Only a failure of the newest attempt matters. The client has already handled the earlier
+      // attempts, for example when they timed out.
       if (!newest) return;
       if (!request.operation) table_full_ = false;
       if (response.outcome == Outcome::kUnknown) request.maybe_applied = true;
@@ -130,15 +129,15 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
   settle(now);
 }
 
-// Returns true if the client should give up the request instead of repeating it. `response` is the
-// answer to the newest attempt, with the outcome kNotApplied or kUnknown.
+// The newest attempt to send `request` has failed: `response` says kNotApplied or kUnknown. Returns
+// true if the client should give up, and false if it should try again.
 bool Client::is_last_attempt(const Request& request, const ClientResponse& response) const {
   // This combination means that the command was executed, but its reply was too long to send. Do
   // not retry, because the reply would be too long again.
   if (response.outcome == Outcome::kUnknown && response.reason == Reason::kBadRequest) return true;
   const bool keys_full = response.reason == Reason::kKeysFull;
-  // The command was certainly not applied. Give up only if retries are turned off, or if the
-  // cluster has no room for another idempotency key. Waiting for room could take days.
+  // The command was not applied. Retry, unless retries are turned off or the cluster's table of
+  // idempotency keys is full. That table can stay full for days.
   if (!request.maybe_applied) return !config_.retry || keys_full;
   // We do not know whether an earlier attempt was applied, so retry until we find out. A "keys
   // full" answer settles the question: if the command had been applied, its idempotency key would
@@ -373,9 +372,8 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
   if (request.sequence == first_outstanding_) first_outstanding_ = 0;
   const bool answered = outcome == Outcome::kOk || outcome == Outcome::kRejected;
   if (answered && (!request.operation || request.sequence != 0)) {
-    // Record when the session was last used, so that the client can close it before it expires on
-    // the nodes. Use the time when this request was first sent, because the nodes cannot have seen
-    // the request any earlier.
+    // Record when the session was last used, so that we close it before it expires. Taking the
+    // first send time ensures that we never underestimate its idle time.
     session_used_at_ = std::max(session_used_at_, *request.first_sent_at);
   }
   if (!request.operation) {

@@ -56,24 +56,21 @@ struct ClientConfig {
   // How long the client waits, on average, before it repeats a request that was refused. The wait
   // doubles with each attempt, up to 16 times this value.
   Duration backoff = std::chrono::milliseconds(50);
-  // The client closes its session after this much idle time. Keep this well below the servers'
-  // NodeLimits::session_timeout, or the session could expire during a command and leave its outcome
-  // unknown.
+  // The client closes its session after this much idle time. Keep it well below
+  // NodeLimits::session_timeout, so that the session does not expire during a command.
   Duration session_idle_max = std::chrono::minutes(5);
   // Says what the client does when an answer shows that an operation was not applied. True: it
   // sends the request again. False: the operation ends at once with kNotApplied.
   bool retry = true;
-  // If false, a command that may already have been executed is not repeated, and ends with
-  // kUnknown. The simulator needs this for systems other than Tally, which would execute the
-  // command twice.
+  // Whether to resend a command that may already have been executed. The simulator turns this off
+  // when it tests other systems that cannot detect duplicates.
   bool repeats_unknown = true;
   // True: a follower that receives a request asks the leader on the client's behalf (see
   // ClientRequest::forward). False: the follower only says which node leads, and the client sends
   // the request there itself.
   bool forward = true;
-  // True if this client runs inside a node, for example to serve Redis clients. The cluster limits
-  // the number of open sessions, and reserves some of them for such clients (see
-  // OpenSessionRequest::for_node).
+  // The cluster allows only a limited number of sessions, and reserves some for clients that run
+  // inside a node, such as the Redis front end. Set this to true for such a client.
   bool is_in_node = false;
   // How many operations may be under way at once. This must not be more than kSessionWindow,
   // because a session accepts no more unanswered requests than that.
@@ -103,15 +100,13 @@ class Client {
     struct Keyed {
       Bits128 key;
       Duration lifetime{};
-      // Ordinary clients leave this empty. A node that sends the request for somebody else, such as
-      // a Redis client, puts that client's IP address here (see ExecuteOnceRequest::origin).
+      // The IP address of the original client, if a node sends this request on behalf of one, such
+      // as a Redis client. Otherwise empty.
       Origin origin = {};
     };
-    // Identifies the command, so that the nodes execute it only once. If this is empty, the Client
-    // uses its own session and a sequence number.
-    //
-    // To ask for the result of an earlier command without executing anything, pass that command's
-    // identity and leave `command` empty.
+    // The nodes need an id for each command, so that they do not execute a retry twice. The Client
+    // creates one, unless you set it here. To fetch an earlier result without executing anything,
+    // set that command's id and leave `command` empty.
     std::variant<std::monostate, Numbered, Keyed> identity = {};
   };
   // Reads from the state machine, and changes nothing.
@@ -191,9 +186,8 @@ class Client {
   // Returns when wake() must be called next, or kNever. This is slow if there are many open
   // requests, because the function looks at each of them.
   Time deadline() const;
-  // Returns the time at which the caller should next call wake() to handle retries and timeouts.
-  // Unlike deadline(), this is fast, but the time may be earlier than necessary. Calling wake()
-  // early does no harm.
+  // Returns when the caller should next call wake(). deadline() computes the exact time, but is
+  // slow. This function is fast, and at worst causes a harmless early wake-up.
   Time due() const { return due_; }
   // Returns true if another command can be started now.
   bool has_room() const {
@@ -212,8 +206,8 @@ class Client {
   std::optional<Time> first_sent_at(uint64_t operation_id) const;
 
  private:
-  // An unfinished request. It belongs to an operation that the caller has started, or it is the
-  // internal request with which the client opens its own session.
+  // A request in progress: either an operation that the caller started, or the client's own request
+  // to open a session.
   struct Request {
     uint64_t number = 0;  // never used twice by this client
     uint64_t operation_id = 0;
@@ -222,8 +216,8 @@ class Client {
     std::optional<Operation> operation;
     // When the operation's time is up.
     Time ends_at;
-    // The command's sequence number in session_, the session that the client opens automatically.
-    // It is 0 until the command is first sent in this session.
+    // The command's number within the client's own session. Retries reuse it, so that the nodes can
+    // detect duplicates. 0 means not assigned yet.
     uint64_t sequence = 0;
     uint64_t attempt_count = 0;
     // True while the newest attempt has no answer.
@@ -235,8 +229,8 @@ class Client {
     Time wake_at;
     // True if an earlier attempt may have been applied, or may still be applied.
     bool maybe_applied = false;
-    // True once the request has its final outcome. It then stays in requests_ only until the
-    // current call into the Client returns.
+    // True if the request has its final outcome and is only waiting to be removed from the list of
+    // requests.
     bool finished = false;
     std::optional<Time> first_sent_at;
   };
@@ -275,8 +269,8 @@ class Client {
   // The session that the client has opened automatically in order to send commands.
   // `session_.number` is 0 while no such session is open.
   SessionId session_;
-  // When the session was last used. The client closes an idle session before the nodes let it
-  // expire (see session_idle_max).
+  // The nodes let an idle session expire. The client wants to close the session before that
+  // happens, so it remembers when it last used it.
   Time session_used_at_;
   // The next unused sequence number of the session.
   uint64_t next_sequence_ = 1;

@@ -18,11 +18,11 @@ struct Operation {
     // The client does not know what happened. The operation may take effect at any time after
     // `invoke_ns`, or never.
     kUnknown,
-    // The counter is unchanged, because the new value would have been out of bounds or overflowed
-    // 64 bits. Unlike kFailed, this answer reveals something about the counter's value.
+    // The addition was refused, because the result would be out of bounds or overflow 64 bits. The
+    // checker verifies this against the counter's value.
     kRejected,
-    // The operation was not applied and never will be, however often the client has sent it. The
-    // answer gives no information about the counter.
+    // The operation definitely had no effect, and never will, for example because there was no
+    // leader. The client learned nothing about the counter.
     kFailed,
   };
   enum class RejectReason : uint8_t { kNone, kBounds, kOverflow };
@@ -45,8 +45,8 @@ struct Operation {
   std::optional<int64_t> upper;
   // When the first request of this operation was sent, in nanoseconds of a monotonic clock.
   int64_t invoke_ns = 0;
-  // When the answer arrived, on the same clock as `invoke_ns`. Empty if no answer came. Such an
-  // operation counts as running for ever, so it must be the last one of its `client`.
+  // When the answer arrived (same clock as `invoke_ns`), or empty if it never did. A client runs
+  // one operation at a time, so only its last operation may be unanswered.
   std::optional<int64_t> return_ns;
   // The counter's value in the answer. Used only if `status` is kOk.
   int64_t value = 0;

@@ -57,8 +57,8 @@ std::string Counters::command_error(std::string_view command) const {
 }
 
 uint64_t Counters::added_record_count(std::string_view command, uint64_t enough) const {
-  // Each operation takes at least this many bytes, and creates at most one counter. So the
-  // command's size gives an upper bound on the number of new counters.
+  // A command is a list of operations. Each takes at least 4 bytes and creates at most one counter.
+  // So a command creates at most size / 4 counters.
   constexpr size_t kOperationBytesMin = 4;
   // The caller only wants to know whether the command creates more than `enough` new counters. If
   // the command is too short to create that many, skip the slow exact count, and return the most

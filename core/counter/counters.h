@@ -71,13 +71,12 @@ class Counters final : public StateMachine {
   // Points to the counter that was changed last. Empty if there is none, or if that change removed
   // the counter. Many commands in a row often change the same counter, so this saves lookups.
   std::optional<Capture::Map::iterator> last_changed_;
-  // The memory of removed counters, as elements extracted from the std::map. New counters reuse
-  // these elements, which saves allocations if a counter is removed and created again and again. At
-  // most kFreeNodesMax are kept.
+  // A pool of up to kFreeNodesMax unused std::map nodes. Removing a counter puts its node here, and
+  // creating a counter reuses one, which saves an allocation.
   std::vector<Capture::Map::node_type> free_nodes_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all counters
-  // Lets a snapshot read the counters as they were when the snapshot began. Call capture_->keep()
-  // before changing a counter, so that the old value is saved. Null if no snapshot is being taken.
+  // Null unless a snapshot is being taken. Call capture_->keep() before changing a counter, so that
+  // the snapshot still sees the old value.
   Capture* capture_ = nullptr;
 };
 

@@ -17,8 +17,7 @@ namespace {
 constexpr uint64_t kHasLower = 1;
 constexpr uint64_t kHasUpper = 2;
 constexpr uint64_t kWantsNameHash = 4;
-// A flag that says that an encoded answer includes the hash of the counter's name. The flag is ORed
-// into the error code at the start of the answer.
+// This bit is set in an answer's error code if the answer includes the hash of the counter's name.
 constexpr uint64_t kHasNameHash = 4;
 
 constexpr size_t kWordBytes = 8;

@@ -27,8 +27,8 @@ struct Increment {
   // The increment is refused if the new value would be below `lower` or above `upper`.
   std::optional<int64_t> lower = {};
   std::optional<int64_t> upper = {};
-  // If true, the answer includes a hash of the counter's name. A client that later looks up this
-  // answer can use the hash to check that it is about the right counter.
+  // If true, the answer includes a hash of the counter's name, so that the client can check which
+  // counter the answer belongs to.
   bool wants_name_hash = false;
 };
 
@@ -48,9 +48,8 @@ std::string list_query(std::string_view prefix, std::string_view after);
 // never needs long for a single query.
 inline constexpr size_t kListCountMax = 256;
 
-// Returns an idempotency key (see ExecuteOnceRequest) by hashing the counter's `name` with a `text`
-// of the client's choice, such as an order number. Different counters get different keys for the
-// same text.
+// Returns an idempotency key: a hash of the counter's `name` and a `text` that the client chooses,
+// such as an order number.
 Bits128 counter_key(std::string_view name, std::string_view text);
 // Returns a short hash of a counter's name (see CounterAnswer::name_hash).
 uint32_t counter_name_hash(std::string_view name);
@@ -58,7 +57,7 @@ uint32_t counter_name_hash(std::string_view name);
 // During this time, they recognise a repeated command by its key, and do not execute it again.
 inline constexpr Duration kDefaultKeyLifetime = std::chrono::hours(24);
 
-// The result of one increment in a command, or the value of one counter in the reply to a query.
+// The result of incrementing or reading one counter: its value, or an error.
 struct CounterAnswer {
   enum class Error : uint8_t {
     kNone = 0,

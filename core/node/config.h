@@ -16,9 +16,8 @@ struct NodeConfig : NodeLimits {
   // REQUIRES: identity.node_id == raft.id
   Identity identity;
   RaftConfig raft;
-  // The approximate size of a snapshot's pieces, at most kSnapshotPieceBytesMax. Large pieces delay
-  // clients, because the node applies no entries while it encodes a piece. snapshot_bench measures
-  // this delay.
+  // The approximate size of each snapshot piece, at most kSnapshotPieceBytesMax. Keep it small,
+  // because clients wait while the node encodes a piece (snapshot_bench measures this).
   uint64_t snapshot_piece_bytes = 16 << 10;
   // A number that must be different at every start of every node. It lets the node recognise and
   // ignore late answers to messages that it sent before a restart.

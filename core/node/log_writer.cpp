@@ -37,9 +37,8 @@ void LogWriter::persist(Output& output, Time now) {
   }
   if (!output.persist.empty()) owed_.merge(output.persist);
   owed_number_ = output.persist_number;
-  // Do not start a write while another is running, or if there is nothing to write. The exception
-  // is a "seal": after the log has been idle for a while, we add an empty write to mark the
-  // previous write as complete (see seal_due_at()).
+  // Start a write only if the previous one has finished, and there is either new data or a seal to
+  // write. (A seal is a marker on disk that says "the previous write finished".)
   if (is_writing() || (owed_.empty() && now < seal_due_at())) return;
   const Log& log = node_.raft->log();
   write_.hard_state.reset();
@@ -60,10 +59,8 @@ void LogWriter::persist(Output& output, Time now) {
   node_.storage.write(write_);
 }
 
-// Returns the time at which to "seal" an idle log: to add an empty write that marks the previous
-// write as complete. (In a busy log, the next write does this.)
-// Without this mark, a restarted node that finds its last entries corrupt could not tell a harmless
-// interrupted write from disk damage.
+// Returns when to append a "seal" to an idle log: a marker that says "the last write finished".
+// After a restart, it shows that corrupt entries are disk damage, and not an interrupted write.
 Time LogWriter::seal_due_at() const {
   if (!seal_owed_ || is_writing() || node_.storage.is_full()) return kNever;
   return idle_since_ + node_.config.raft.election_timeout_min;

@@ -37,8 +37,8 @@ class LogWriter {
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_number() const { return durable_number_; }
-  // Returns the time at which persist() must be called to "seal" the idle log, or kNever. A seal is
-  // an empty write that marks the previous write as complete, for recovery after a crash.
+  // Crash recovery knows that a write finished only if another write follows it. So an idle node
+  // adds an empty write, called a seal. Returns when to call persist() for this, or kNever.
   Time seal_due_at() const;
 
  private:
@@ -51,8 +51,8 @@ class LogWriter {
     // The storage has failed. This phase never ends.
     kFailed,
   };
-  // A message that depends on this node's term or vote, and so must wait until these are on disk.
-  // Raft numbers its write requests, and `number` says which request must be on disk first.
+  // A node must not announce a new term or vote before it is on disk. Such a message waits here
+  // until the write request with this `number` is durable.
   struct SendAfter {
     uint64_t number;
     Envelope envelope;
@@ -66,11 +66,11 @@ class LogWriter {
   // The content of the next write: everything that Raft has asked this node to make durable since
   // the last write began.
   Output::Persist owed_;
-  // The number of the latest write request from Raft, which may not have been written yet. Raft
-  // numbers these requests 1, 2, 3 and so on (see Output::persist_number).
+  // The number of Raft's newest write request (Output::persist_number), whether or not its data is
+  // on disk yet.
   uint64_t owed_number_ = 0;
-  // Raft's write requests up to and including this number have been passed to the storage. Their
-  // data may not be on disk yet (see durable_number_).
+  // Raft numbers its write requests. Writing has started for all requests up to and including this
+  // number, but may not have finished.
   uint64_t written_number_ = 0;
   // Raft numbers its write requests. All requests up to and including this number are on disk.
   uint64_t durable_number_ = 0;

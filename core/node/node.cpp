@@ -11,8 +11,8 @@ namespace {
 // A follower may postpone applying committed entries (see puts_off_apply()). But if it has more
 // unapplied entries than this, it is catching up, and applies them at once.
 constexpr uint64_t kPutOffMax = 64;
-// A node whose stored term is higher than this does not start, because too few terms would be left
-// for future elections.
+// A node refuses to start if its stored term is above this limit, because future elections could
+// overflow the term.
 constexpr Term kTermMax{uint64_t{1} << 63};
 
 }  // namespace
@@ -122,7 +122,8 @@ void Node::wake() {
   const Time now = clock_.now();
   parts_.now = now;
 
-  // Collect everything that has happened since the last Raft step.
+  // Build a fresh list of inputs for Raft: peers that have gone, finished disk writes, and new
+  // messages.
   parts_.notes.clear();
   parts_.inputs.clear();
   for (const NodeId node : gone_) parts_.inputs.emplace_back(PeerGone{node});

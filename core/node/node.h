@@ -77,11 +77,9 @@ class Node final : public StorageClient {
   // being written or sent. Nothing happens if no entry was applied since the last snapshot.
   void request_snapshot() { snapshots_.request(); }
 
-  // Asks this node, if it leads, to hand leadership over to `to`. With kNoNode, it chooses a
-  // follower itself (see Transfer in core/raft/raft.h).
-  //
-  // The transfer begins in the next wake(), and is cancelled if it takes more than one election
-  // timeout. Raft::transfer_to() shows whether it is under way.
+  // If this node is the leader, it hands leadership over to `to`, or to a follower of its choice if
+  // `to` is kNoNode. The transfer starts in the next wake(), and is cancelled after one election
+  // timeout.
   void request_transfer(NodeId to) { transfer_requested_ = to; }
 
   // Changes the priority of this node. A leader hands leadership over to a node with a higher
@@ -173,8 +171,8 @@ class Node final : public StorageClient {
   // handles them and clears the list.
   std::vector<NodeId> gone_;
   uint64_t applied_count_ = 0;
-  // A follower may postpone applying committed entries, so that it can acknowledge new entries
-  // first (see puts_off_apply()). This is when the current delay began, or kNever if there is none.
+  // When this follower began to postpone applying committed entries, or kNever if it is not
+  // postponing any. Used to limit the delay.
   Time apply_put_off_at_ = kNever;
 
   LeaderListener* leader_listener_ = nullptr;

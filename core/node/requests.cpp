@@ -13,9 +13,8 @@ namespace {
 // bytes together, the entry is full, and the next command begins a new one.
 constexpr size_t kEntryBytes = 16 << 10;
 
-// A node that has lost its leader can tell clients: "my data was up to date N seconds ago". To keep
-// N small, a node that gets no reads checks that it is up to date at this interval, measured in
-// election timeouts (see ask_for_read_index()).
+// An idle node asks the leader "am I up to date?" once every 10 election timeouts. If it later
+// loses the leader, it can tell clients roughly how old its data is.
 constexpr int kUpToDateTimeouts = 10;
 
 // After this many election timeouts without a leader, a node refuses requests with the reason
@@ -62,9 +61,8 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       return;
     }
   }
-  // If there is no room for another idempotency key, a follower refuses the request itself, so that
-  // the client gets a definite "not applied". After forwarding, it could only say "unknown": the
-  // network may duplicate the request, and the leader may refuse one copy but apply the other.
+  // If the table of idempotency keys is full, a follower refuses the request itself. The client
+  // then gets a definite "not applied", which a follower cannot promise after forwarding.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
@@ -127,9 +125,8 @@ uint64_t Requests::room_for_records() const {
 bool Requests::answer_follower(Endpoint from, const ClientRequest& request) {
   const auto* question = std::get_if<ReadIndexRequest>(&request.operation);
   if (question == nullptr || is_client(from)) return false;
-  // Before a leader allows a read, a quorum must confirm that it is still the leader. The
-  // follower's message counts as one confirmation. In a group of three, this follower and the
-  // leader are already a quorum, so there is no need to ask anyone else.
+  // A read needs a quorum to confirm the leader. In a group of three, the leader and the asking
+  // follower are a quorum, so we can answer at once.
   const LogIndex index = node_.raft->read_index_for(node_of(from), question->term);
   if (index == LogIndex(0)) return false;
   answer(from, request.request_id, {.index = index});
@@ -192,9 +189,8 @@ void Requests::ask_for_read_index() {
 
 void Requests::add_write(Endpoint client, const ClientRequest& request,
                          uint64_t added_record_count) {
-  // Waiting commands normally share one log entry. But a command that opens a session needs its own
-  // entry, because the index of that entry becomes the number of the session. So first propose the
-  // commands that are already waiting.
+  // Give each OpenSessionRequest a log entry of its own. The entry's index becomes the session's
+  // number, so two sessions in one entry would get the same number.
   const bool opens = std::holds_alternative<OpenSessionRequest>(request.operation);
   if (opens) propose_commands();
   if (command_count_ == 0) commands_context_ = next_context_++;
@@ -252,8 +248,8 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   forwards_.erase(forward);
 }
 
-// Handles the leader's answer to ask_for_read_index(), and gives the read index to the waiting
-// reads.
+// This follower has asked the leader how far it must apply the log before it may answer its waiting
+// reads. This function handles the leader's answer.
 void Requests::on_read_index(const ClientResponse& response) {
   const auto [first, end] = find_context(reads_, response.request_id);
   if (first == end || first->index != LogIndex(0)) {
@@ -294,8 +290,8 @@ void Requests::give_up_old_leader() {
   leaderless_since_ = leader == kNoNode ? std::min(leaderless_since_, node_.now) : kNever;
   if (leader == leader_) return;
   fail_reads(first_without_index(), reads_.end(), Reason::kLeadershipLost);
-  // If no new leader is known yet, keep waiting for answers to the commands that we forwarded to
-  // the old leader, because it may still reply. Once there is a new leader, we give up on them.
+  // Until a new leader is known, keep waiting for the commands that we forwarded, because the old
+  // leader may still answer them.
   if (leader == kNoNode) return;
   const NodeId old_leader = std::exchange(leader_, leader);
   if (forwards_.empty()) return;
@@ -365,8 +361,8 @@ void Requests::forget_write() {
   writes_.pop_front();
 }
 
-// Records a trace event if `answer` is the reply to a repeated command, or is one of the refusals
-// listed below.
+// Most answers need no trace event. This function records one for the unusual cases: duplicate
+// commands and certain refusals.
 void Requests::note_answer(const Answer& answer) {
   if (answer.duplicate) node_.note(NoteKind::retry_answered_from_session);
   switch (answer.reason) {
@@ -452,8 +448,8 @@ void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
 bool Requests::includes(const Token& token) const {
   const Term term = term_of(token.index);
   return token.index <= node_.state.applied_index() &&
-         // The terms must match only if both are known. 0 means unknown: the entry is no longer in
-         // this node's log, or the client has sent only an index.
+         // Term 0 is a wildcard. `term` is 0 if our log no longer has the entry, and `token.term`
+         // is 0 if the client sent only an index.
          (term == token.term || term == Term(0) || token.term == Term(0));
 }
 

@@ -45,8 +45,8 @@ class Requests {
   // answer the newly arrived reads. A leader asks its own Raft object, and a follower asks the
   // leader.
   void ask_for_read_index();
-  // Handles the leader's answer to a request from this node. The request was either a client's
-  // command that this node has forwarded, or the question from ask_for_read_index().
+  // A follower sends the leader two kinds of request: forwarded client commands, and requests for a
+  // read index. This function handles the answers to both.
   void on_leader_answer(Endpoint from, const ClientResponse& response);
 
   // ---- After a Raft step
@@ -61,8 +61,8 @@ class Requests {
   // Answers the waiting reads that are ready. A read is ready once the state machine has applied
   // the log up to the index that the leader chose for this read.
   void serve_reads();
-  // Answers two kinds of requests with an error: those that have waited too long, and those that
-  // wait for a node that is no longer this node's leader.
+  // Sends an error to each client whose request has timed out, or is stuck because the leader has
+  // changed.
   void give_up();
 
   // Returns the time at which the next waiting request reaches its timeout. give_up() must be
@@ -89,8 +89,8 @@ class Requests {
     // The index of the log entry that contains the write, or 0 if Raft has not appended the write
     // to the log yet.
     LogIndex index;
-    // Applying the client's command adds at most this many records to the state machine. A record
-    // is one item of data, such as a counter.
+    // An upper bound on how many records, such as counters, this write will add to the state
+    // machine.
     uint64_t added_record_count;
   };
   // When no client has read for a while, the node does a dummy read to confirm that its state is
@@ -113,8 +113,7 @@ class Requests {
     // True if the leader relied on its lease for this read, instead of asking a quorum to confirm
     // that it still leads (see ClientResponse::by_lease).
     bool by_lease = false;
-    // What the client wants to read. Empty if the sender, such as a follower, will read from its
-    // own copy of the state. It then only asks: "up to which index must I apply the log first?"
+    // What the client wants to read. Empty if the client asks only how far the log is committed.
     std::optional<QueryRequest> query;
   };
   // A command that this node has forwarded to the leader. It has two request ids: `request_id` is
@@ -158,14 +157,13 @@ class Requests {
   uint64_t command_count_ = 0;
   uint64_t proposed_count_ = 0;
 
-  // A "context" is an id that matches an answer from Raft or from the leader to the request that
-  // waits for it. This is the next unused id. Ids count up, so the lists of waiting requests are
-  // sorted by id. After a restart, they start at a new random value, so that late answers do not
-  // match new requests.
+  // Each waiting request gets an id (its "context"), so that an answer can be matched to it. Ids
+  // count up, which keeps the queues below sorted. The first id is random, because answers from
+  // before a restart may still arrive and must not match new requests.
   uint64_t next_context_;
   std::deque<WaitingWrite> writes_;
-  // The writes in writes_ will create at most this many new records, such as counters. These
-  // records already count towards record_count_max.
+  // The state machine may hold only a limited number of records. Many waiting writes could each
+  // fit, but exceed the limit together. So the node counts here how many records they may add.
   uint64_t awaited_record_count_ = 0;
   // The reads that wait for an answer, oldest first. Each read first waits to learn its read index:
   // the last log entry that its answer must include. It then waits until this node has applied that
@@ -187,8 +185,8 @@ class Requests {
   NodeId leader_;
   // The time at which this node lost its leader, or kNever if it currently has one.
   Time leaderless_since_ = kNever;
-  // Reads are waiting for this follower to apply the log up to this index. A follower may normally
-  // postpone applying entries, but must not postpone these, because that would delay the reads.
+  // This follower must apply the log up to this index without delay, because reads are waiting for
+  // these entries.
   LogIndex apply_wanted_;
 };
 

@@ -150,9 +150,8 @@ void Snapshots::maybe_begin(Time now) {
   const bool due = for_room || requested_ || unreadable_ || now >= due_at_ ||
                    applied_bytes_ >= node_.config.snapshot_log_bytes;
   if (!due || phase_ != Phase::kNone) return;
-  // Wait while the current snapshot is being sent to a follower, because a new snapshot would
-  // replace its file. But do not wait if the current snapshot is unreadable, because the follower
-  // then needs a new one.
+  // Do not replace the current snapshot while a follower is downloading it, unless the snapshot is
+  // unreadable and so of no use to the follower.
   const bool again = std::exchange(unreadable_, false);
   if (!again && node_.raft->is_sending_snapshot()) return;
   requested_ = false;
@@ -165,9 +164,8 @@ void Snapshots::maybe_begin(Time now) {
   if (applied < held) return;
   if (again) node_.note(NoteKind::snapshot_unreadable, kNoNode, held.value());
   if (!again && applied == held) return;
-  // Skip the snapshot if nothing was applied since the last attempt, because its content would be
-  // the same. But do take it if the existing snapshot is unreadable (`again`), or if the disk is
-  // full (`for_room`): the last attempt may have run out of space, and there may be more now.
+  // Do not try to snapshot the same state twice, except to replace an unreadable snapshot (`again`)
+  // or to free space on a full disk (`for_room`).
   if (!again && !for_room && applied <= tried_at_) return;
   tried_at_ = applied;
   node_.note(NoteKind::snapshot_begun, kNoNode, applied.value());
@@ -177,8 +175,8 @@ void Snapshots::maybe_begin(Time now) {
   read_state();
 }
 
-// Copies a little more of the state into the snapshot's current piece, so that other work can run
-// between the calls. Hands the piece to the storage when it is full.
+// Copying the whole state into a snapshot at once would block the node. So each call copies only a
+// little into a buffer. When the buffer holds a full piece of the snapshot, the storage writes it.
 void Snapshots::read_state() {
   if (!reader_->fill(kFillBytes)) return;
   if (reader_->take_piece(own_piece_)) reader_.reset();
@@ -204,9 +202,8 @@ void Snapshots::on_read(const SnapshotId& id, uint64_t piece, const std::string&
       piece_reads_.begin(), piece_reads_.end(),
       [&](const PieceRead& read) { return read.request.id == id && read.request.piece == piece; });
   if (found == piece_reads_.end()) return;
-  // Empty `data` means that the piece could not be read from the disk. If the piece belongs to the
-  // newest snapshot, the node has nothing usable to send to the follower. It must then take a new
-  // snapshot.
+  // Empty `data` means that the disk read failed. If the newest snapshot is unreadable, the node
+  // must take a new one to send to the follower.
   if (data.empty() && node_.storage.snapshot() == id) unreadable_ = true;
   if (!data.empty()) {
     found->request.data = Bytes(data);
@@ -293,9 +290,8 @@ void Snapshots::on_incoming_written() {
                    incoming.sent_at);
     return;
   }
-  // All pieces have arrived. Check them against the hash and the last index in the snapshot's id.
-  // Checksums have already caught accidental damage, so a mismatch means that somebody has forged
-  // the snapshot.
+  // Guard against a forged snapshot: it must be complete, and have the hash and the last index that
+  // the leader announced. (Checksums have already caught accidental damage.)
   const bool valid = incoming.loader.is_complete() && incoming.hash == incoming.id.hash &&
                      incoming.loader.applied_index() == incoming.id.last.index;
   if (!valid) {

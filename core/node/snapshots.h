@@ -129,8 +129,8 @@ class Snapshots {
   // Reads this node's state, piece by piece, while the node takes a snapshot. Empty when there is
   // nothing left to read.
   std::optional<SnapshotReader> reader_;
-  // The buffer for the current piece of a snapshot that this node takes of its own state. It is a
-  // member so that each piece can reuse the memory of the previous one.
+  // The node writes its own snapshot one piece at a time. Allocating memory for each piece would be
+  // wasteful, so all pieces use this buffer.
   std::string own_piece_;
   std::optional<Incoming> incoming_;
   std::deque<PieceRead> piece_reads_;  // oldest first; reads usually complete in this order
@@ -141,8 +141,8 @@ class Snapshots {
   bool unreadable_ = false;
   // The total size of the data in all entries that were applied since the last snapshot began.
   uint64_t applied_bytes_ = 0;
-  // The applied index at which the node began its last snapshot. The node normally takes no second
-  // snapshot at the same index (see maybe_begin()).
+  // How far the log had been applied when the node last tried to take a snapshot. Used to avoid
+  // saving the same state twice.
   LogIndex tried_at_;
   Time due_at_ = kNever;
 

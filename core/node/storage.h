@@ -37,9 +37,8 @@ struct Recovered {
     kEmpty,
     // The stored data is undamaged: everything that was ever reported as durable is still there.
     kWhole,
-    // Data that was once durable is missing or unreadable. `message` describes the damage, and the
-    // other fields contain what is left. The node starts, but does not vote or count towards a
-    // quorum until the leader has repaired its log.
+    // The disk has lost data, and `message` says what. The node can start with the remaining data,
+    // but takes no part in elections or commits until the leader has repaired its log.
     kDamaged,
     // The storage must not be used. For example, it belongs to another node, has another format, is
     // in use by another process, or cannot be opened. `message` says what is wrong.
@@ -59,8 +58,8 @@ struct Recovered {
   // The log entries that were read from the disk at start-up. Their indexes are consecutive, and
   // begin at base.index + 1.
   std::vector<Entry> entries;
-  // The newest snapshot, if there is one. It covers the log at least up to `base`, so it includes
-  // every entry that compaction has removed.
+  // The newest snapshot, if there is one. It covers every entry that was deleted from the start of
+  // the log.
   std::optional<SnapshotId> snapshot;
   // The pieces of this snapshot, in their order.
   std::vector<std::string> pieces;
@@ -81,8 +80,8 @@ struct StorageWrite {
   // are replaced. Even after a crash during the write, the log never has new entries followed by
   // leftover old ones.
   std::vector<Entry> entries;
-  // Set when a snapshot from the leader replaces the log. The storage deletes all entries, and
-  // begins a new log after this entry, the snapshot's last.
+  // If set, the storage deletes the whole log, because a snapshot from the leader replaces it. The
+  // value is the snapshot's last entry.
   // REQUIRES: the snapshot is already durable.
   std::optional<EntryMark> reset = {};
   // If true, this write records that the node's damaged log has been fully repaired. After a
@@ -114,10 +113,10 @@ class Storage {
  public:
   virtual ~Storage() = default;
 
-  // Reads everything that is stored, and blocks until this is done.
-  // - If the data belongs to a node other than `expected`, the result is kRefused.
-  // - If nothing is stored yet, the first write also stores `expected`.
-  // REQUIRES: this function is called exactly once, before all other functions.
+  // Loads everything from disk at start-up, and blocks until it is done. `expected` is this node's
+  // identity: data that belongs to another node is refused (kRefused). If the storage is empty, the
+  // first write will save this identity.
+  // REQUIRES: called exactly once, before any other function.
   virtual Recovered recover(const Identity& expected, StorageClient* client) = 0;
 
   // Makes `write` durable, and then calls StorageClient::on_storage_done().
@@ -131,13 +130,13 @@ class Storage {
   // snapshot.
   // REQUIRES: `last` is not before the end of the newest snapshot on disk.
   virtual void begin_snapshot(const EntryMark& last) = 0;
-  // write_piece() adds a piece to the snapshot. finish_snapshot() must be called after the last
-  // piece. When one of these calls is complete, the storage calls
-  // StorageClient::on_snapshot_written().
-  // REQUIRES: begin_snapshot() was called, and no call for this snapshot is unfinished.
+  // A snapshot is written in this order: begin_snapshot(), then write_piece() for each piece, then
+  // finish_snapshot().
+  // REQUIRES: after each write_piece() or finish_snapshot(), the caller waits for
+  // StorageClient::on_snapshot_written() before it continues.
   virtual void write_piece(std::string_view piece) = 0;
-  // If this succeeds, the snapshot is durable and was read back without errors. snapshot() then
-  // returns it.
+  // Makes the snapshot durable, and reads it back to check it. On success, it becomes the newest
+  // snapshot, which snapshot() returns.
   virtual void finish_snapshot() = 0;
   // Returns the newest durable snapshot, if there is one.
   virtual const std::optional<SnapshotId>& snapshot() const = 0;

@@ -93,9 +93,8 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
         0);
   }
-  // Ignore an implausibly high term. Otherwise, a forged message could use up all terms, and no
-  // further election would be possible.
-  // (A pre-vote request names the candidate's next term, so its current term is one lower.)
+  // Ignore a candidate whose current term is far ahead of ours. Otherwise, an attacker could send
+  // the highest possible term and so block all future elections.
   if (!is_in_reach(from, pre_vote ? request.term - 1 : request.term)) return;
   if (!pre_vote && request.term > term()) {
     note(NoteKind::higher_term_seen, from, request.term.value(), term().value());

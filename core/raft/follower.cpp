@@ -70,9 +70,9 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
 // the old leader steps down.
 void Raft::refuse_stale_term(NodeId from, Term stale) {
   note(NoteKind::append_refused_stale_term, from, stale.value(), term().value());
-  // Do not copy `round` and `sent_at` from the request. If the old leader were re-elected before
-  // this answer arrives, it would take them as proof that this node follows it. It could then
-  // answer reads without a real quorum.
+  // A normal reply echoes the request's `round` and `sent_at`, which tells the sender "I still
+  // follow you". This refusal must not say that. If it arrived after the sender's re-election, the
+  // sender could count it towards a quorum and serve stale reads.
   send_durable(from, AppendReply{.term = term(),
                                  .success = false,
                                  .match_index = LogIndex(0),
@@ -98,18 +98,16 @@ bool Raft::can_lead(NodeId from, Term term) {
   return false;
 }
 
-// Called when the leader `from` sends a message that no honest leader would send. Its log may
-// contain entries that an attacker has forged. Such a leader might never commit again, and the
-// whole group would be stuck. So this node stops answering it for a while: once the leader loses
-// its quorum, it steps down.
+// The leader `from` has sent a message that breaks the rules of Raft. If it stayed leader, the
+// group might never commit again. So stop answering it for a while, to make it lose its quorum and
+// step down.
 void Raft::distrust(NodeId from) {
   distrusted_ = from;
   distrusted_until_ = now_ + kDistrustTimeouts * config_.election_timeout_min;
 }
 
-// Returns false if no honest leader can have sent `request`. This is the case if the request
-// contradicts a committed entry (thesis §3.6.3), or if the indexes, terms or timestamps of its
-// entries are out of order.
+// Returns false if `request` cannot come from a correct leader: its entries are out of order, or it
+// contradicts a committed entry (thesis §3.6.3).
 bool Raft::is_possible(const AppendRequest& request) const {
   if (contradicts_committed(request.prev_log_index, request.prev_log_term)) return false;
   LogIndex index = request.prev_log_index;
@@ -125,8 +123,9 @@ bool Raft::is_possible(const AppendRequest& request) const {
   return term <= request.term;
 }
 
-// Returns false if `request` changes the members in a way that no honest leader would.
-// REQUIRES: the log holds the entry before the first entry of `request`.
+// Returns false if `request` contains an illegal membership change, such as replacing the voters
+// without joint consensus.
+// REQUIRES: the log contains the entry at request.prev_log_index.
 bool Raft::can_change_members(const AppendRequest& request) const {
   const auto is_change = [](const Entry& entry) { return entry.type == EntryType::kMembers; };
   if (std::none_of(request.entries.begin(), request.entries.end(), is_change)) return true;
@@ -261,15 +260,14 @@ bool Raft::may_acknowledge() const {
          std::none_of(persisting_.begin(), persisting_.end(), is_reset);
 }
 
-// Tells the leader how far this node has the leader's log on disk. The two logs are known to match
-// up to the index `verified`.
+// This node's log matches the leader's up to the index `verified`. But some of those entries may
+// not be on disk yet. This function acknowledges entries to the leader only once they are.
 void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
   const bool may_answer = may_acknowledge();
   if (durable_index_ < verified || !may_answer) {
-    // Each reply echoes the request's heartbeat number (`round`) and send time (`sent_at`), so that
-    // the leader knows which request it answers. We cannot reply until the disk write is done, and
-    // more requests may arrive meanwhile. They all get a single reply, so keep only the newest
-    // values.
+    // We cannot reply until the disk write is done, and more requests may arrive meanwhile. One
+    // reply will answer them all. It must echo the newest request's `round` and `sent_at`, so save
+    // these.
     owed_round_ = acknowledge_owed_ ? std::max(owed_round_, request.round) : request.round;
     owed_sent_at_ = acknowledge_owed_ ? std::max(owed_sent_at_, request.sent_at) : request.sent_at;
     // Remember to send the acknowledgement after the disk write. A new term clears this flag, so a
@@ -303,10 +301,8 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // `request` says when the repair is complete, for example "once you have everything up to index
 // 100". This function remembers that index. It does nothing if no repair is under way.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
-  // The leader tells us to restore our damaged log up to `repair_index`. A log can be damaged more
-  // than once, so check that the request has the id of the current repair. A late request from an
-  // earlier repair might say "up to 100" when 200 entries are committed by now, and we would stop
-  // too early.
+  // The leader tells us how far to restore our damaged log. A delayed message about an earlier
+  // repair could make us stop too early. So accept only a message about the current repair.
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
     note(NoteKind::repair_index_known, from, request.repair_index.value());
@@ -388,8 +384,8 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
     note(NoteKind::impossible_snapshot, kNoNode, last.index.value());
     become_follower(term(), kNoNode);
   }
-  // The snapshot replaces the whole log, and with it the list of members. If this node is a
-  // candidate, it must give up its election, because it has counted its votes with the old list.
+  // Cancel any election that this node is running. The snapshot brings its own list of members, so
+  // the set of voters may change.
   if (!is_held && role_ != Role::kFollower) become_follower(term(), kNoNode);
   note(NoteKind::snapshot_installed, kNoNode, last.index.value(), log_.base_index().value() + 1);
   if (is_held) {
@@ -416,8 +412,9 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
 
 // Handles the news that the leader has committed an entry.
 void Raft::on_committed(const Committed& committed) {
-  // If this node has the same entry, it can safely commit up to there: two logs that share an entry
-  // also share all earlier entries (thesis §3.5).
+  // The leader has named the index and term of a committed entry. If our log has an entry with that
+  // index and term, both logs are identical up to there (thesis §3.5). So we can safely commit that
+  // far.
   if (log_.holds({committed.index, committed.term, LogTime()})) advance_commit(committed.index);
 }
 

@@ -11,8 +11,8 @@
 namespace tally {
 namespace {
 
-// The shortest pause between two attempts to hand leadership over to a node with a higher priority,
-// in election timeouts.
+// After trying to hand leadership to a node with a higher priority, the leader waits at least this
+// many election timeouts before trying again.
 constexpr int kYieldPauseMin = 4;
 // A leader tries to hand leadership over to a node with a higher priority. If that fails, it tries
 // again later, and doubles the pause each time. The pause never grows beyond this many election
@@ -26,8 +26,8 @@ Value Raft::quorum_value(Value own, Value least, Get get) const {
   return members().quorum_value<Value>([&](NodeId id) {
     if (id == config_.id) return own;
     const Progress& progress = *leading_->find(id);
-    // A follower that is repairing its damaged log must not count towards a quorum. So ignore its
-    // real value and use `least`, as if it had acknowledged nothing.
+    // While a follower is repairing its damaged log, treat it as if it had never answered. It must
+    // not help to form a quorum.
     return progress.repair == 0 ? get(progress) : least;
   });
 }
@@ -130,8 +130,8 @@ void Raft::maybe_transfer() {
     return;
   }
   const LogIndex last = log_.last_index();
-  // Wait until the whole log is committed and the follower has stored all of it. Then no write is
-  // lost, and no other node has a newer log than the follower.
+  // Hand leadership over only when all entries are committed and the chosen successor has them all.
+  // Then no write is lost, and the successor can win the election.
   if (leading_->transfer_sent || chosen->match_index < last || commit_index_ < last) return;
   leading_->transfer_sent = true;
   leading_->lease_given_up = true;
@@ -182,8 +182,8 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
       ++doubtful_count;
     }
     const uint64_t lag = log_.last_index() - progress->match_index;
-    // is_close() only checks that the learner is not many entries behind. With a short log, that is
-    // true even for a learner that has nothing, so also require at least one acknowledged entry.
+    // A learner may become a voter once it is only a few entries behind. But if the log is short,
+    // that is true even for an empty learner. So it must also have acknowledged at least one entry.
     const bool has_caught_up =
         progress->match_index > LogIndex(0) && is_close(*progress) && progress->repair == 0;
     if (!now->votes && !has_caught_up) {
@@ -242,10 +242,8 @@ void Raft::maybe_end_change() {
   become_follower(term(), kNoNode);
 }
 
-// Adds a follower for each new member, and drops the followers that are no longer members.
-// Node ids can be reused: if node 3 is removed and a new node 3 is added, answers from the old node
-// may still arrive. So for each added follower, the leader ignores answers to messages that it sent
-// before the time `loss_known_at`.
+// Makes the list of followers match the members. For a newly added follower, replies to messages
+// sent before `loss_known_at` are ignored: they may come from a removed node with the same id.
 void Raft::update_followers(Time loss_known_at) {
   std::erase_if(leading_->followers,
                 [&](const Progress& each) { return members().find(each.id) == nullptr; });
@@ -278,9 +276,9 @@ void Raft::append_to_log(EntryType type, Bytes data) {
 
 // Returns the timestamp for a new entry (its log time).
 LogTime Raft::log_time_now() const {
-  // Start from the timestamp of the last entry before this leader's election, and add the time that
-  // has passed since the election. This uses only elapsed time, so the clocks of different nodes
-  // need not agree.
+  // The clocks of different nodes may disagree, so the leader does not use the time of day. It
+  // starts from the last timestamp that was in its log when it was elected. To this, it adds the
+  // time since the election.
   const auto elapsed = static_cast<uint64_t>((now_ - leading_->log_time_anchor).count());
   return std::max(log_.last_log_time(), leading_->log_time_base + elapsed);
 }
@@ -325,18 +323,17 @@ void Raft::on_read_request(const ReadRequest& request) {
 bool Raft::has_lease() const {
   const EntryMark newest = log_.mark_at(commit_index_);
   if (newest.term != term() || leading_->lease_given_up) return false;
-  // Compute when this leader appended the newest committed entry, by its own clock. The entry's
-  // timestamp tells how long after the election that was.
+  // Convert the timestamp of the newest committed entry to this node's clock, to find out when the
+  // entry was appended.
   const uint64_t since_election = newest.log_time - leading_->log_time_base;
   const Time appended_at =
       leading_->log_time_anchor + Duration(static_cast<int64_t>(since_election));
   return now_ - appended_at < config_.lease / 2;
 }
 
-// A lease lets a leader answer reads for a while without asking its followers. The next leader must
-// not commit during that time, or those reads would be stale. So the leader tells its followers how
-// long to wait if they are elected. This function returns that time: one full lease, or longer if
-// an earlier leader's lease lasts longer.
+// A leader with a lease answers reads without asking anyone. If a new leader committed during that
+// time, those reads would be stale. This function returns how long a new leader must wait for all
+// leases to end.
 Duration Raft::longest_lease() const {
   return leases_end_at_ > now_ ? std::max(config_.lease, leases_end_at_ - now_) : config_.lease;
 }
@@ -410,7 +407,8 @@ void Raft::on_append_reply(NodeId from, const AppendReply& reply) {
   } else {
     on_append_refusal(*progress, reply);
   }
-  // A repaired follower counts towards a quorum again, so more entries may be committed now.
+  // During its repair, this follower did not count towards a quorum. Now it does, so check whether
+  // more entries can be committed.
   if (is_repaired) maybe_commit();
   confirm_reads();
 }
@@ -422,9 +420,9 @@ bool Raft::is_possible(const AppendReply& reply) const {
   return reply.match_index <= last && reply.conflict_index <= last && reply.prev_log_index <= last;
 }
 
-// A follower can lose entries, for example through disk damage. A delayed reply may still claim
-// that it has them. So once the leader learns of a loss, it ignores the replies to all messages
-// that it sent earlier. Returns true if `reply` is one of these.
+// A follower can lose entries, for example through disk damage. A delayed reply from before the
+// loss may still acknowledge them. This function returns true if `reply` may be that old, and so
+// must be ignored.
 bool Raft::is_from_before_loss(Progress& progress, const AppendReply& reply) {
   if (reply.sent_at >= progress.loss_known_at) return false;
   note(NoteKind::reply_before_damage, progress.id);
@@ -469,9 +467,9 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
 void Raft::confirm_repairs() {
   for (Progress& progress : leading_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
-    // Normally, it is enough that a quorum confirms this leader. But if the follower has forgotten
-    // its vote, all other voters must confirm. Any voter that has not answered might be a candidate
-    // that is still collecting votes, and the follower could then vote twice in that election.
+    // A follower that has forgotten its vote could vote twice in an election that is still running.
+    // To rule out such an election, all other voters must confirm that this node is their leader.
+    // In other cases, a quorum is enough.
     const uint64_t confirmed =
         progress.votes_lost ? round_confirmed_by_all_except(progress) : round_confirmed();
     // The follower must get back every committed entry, and `repair_index` tells it where they end.
@@ -525,12 +523,12 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
          progress.match_index.value());
     return;
   }
-  // The last index at which the two logs may match. The search stops at base_index(), because the
-  // leader has deleted its entries up to there.
+  // The follower refused the append because its log differs from ours. Go back to the last entry
+  // that the two logs could have in common. Only entries that compaction has not deleted are
+  // searched.
   LogIndex agree = log_.last_index_not_above(reply.conflict_index, reply.conflict_term);
-  // If the logs differ even at the last entry that the leader has compacted away (base_index()),
-  // the follower needs the snapshot. Setting `agree` below that index makes replicate_to() send the
-  // snapshot.
+  // We have gone back to the start of our log, and the terms still differ. Go back one more: when
+  // the next entry to send is already deleted, the leader sends a snapshot instead.
   if (agree == log_.base_index() && log_.term_at(agree) > reply.conflict_term) agree = agree - 1;
   progress.state = Progress::State::kProbe;
   progress.probe_outstanding = false;
@@ -630,8 +628,8 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
     return;
   }
   if (progress.state == Progress::State::kProbe) {
-    // The leader is still searching for the last entry on which both logs agree. It sends one
-    // append with entries, and waits for the answer.
+    // The leader does not know yet how far the follower's log matches its own. So it sends one
+    // append, and waits for the answer.
     if (!progress.probe_outstanding || heartbeat_due) {
       // Send the entries only once. Until the follower answers, send only empty heartbeats: the
       // follower may be down, so sending the entries again could be a waste.
@@ -675,9 +673,8 @@ bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
     return false;
   }
   if (progress.entries_due_at == kNever) progress.entries_due_at = now_ + config_.deferral;
-  // When a heartbeat is due, send the entries too. The heartbeat may have been triggered by a
-  // client's read on this follower, and the follower cannot answer that read until it has all
-  // committed entries.
+  // Do not hold entries back when a heartbeat is due. A read on this follower may be waiting for
+  // them.
   return now_ < progress.entries_due_at && !heartbeat_due && transfer_to() == kNoNode;
 }
 
@@ -887,8 +884,8 @@ uint64_t Raft::round_confirmed_by_all_except(const Progress& progress) const {
 
 // Returns the last time at which a quorum is known to have followed this leader.
 Time Raft::quorum_contact_at() const {
-  // contact_at is the time when the leader sent a message, not when the answer arrived. An answer
-  // proves only that the follower still followed this leader at the time of sending.
+  // contact_at is when the leader sent the last message that the follower answered. The answer's
+  // arrival time would be too optimistic, because answers can be delayed.
   return quorum_value(now_, now_ - config_.election_timeout_min,
                       [](const Progress& progress) { return progress.contact_at; });
 }

@@ -53,9 +53,9 @@ struct Leadership {
     // together, so that the follower syncs its disk less often. The leader does this for followers
     // that it did not need for the last commit.
     bool deferred = false;
-    // The time at which the leader must send the entries that it is holding back from this
-    // follower. It holds them back briefly to send more of them at once (see `deferred`). kNever:
-    // no entries are being held back.
+    // The leader sometimes collects new entries for a follower, to send them together. They must
+    // not wait too long, so it sends them by this time at the latest. kNever if no entries are
+    // waiting.
     Time entries_due_at = kNever;
     // Used only in the state kSnapshot: the snapshot that the leader is sending to this follower.
     SnapshotId sending;
@@ -65,9 +65,9 @@ struct Leadership {
     // When the leader most recently sent a piece of its snapshot to this follower, or kNever if no
     // piece is waiting for an answer. Used only in the state kSnapshot.
     Time piece_sent_at = kNever;
-    // The leader numbers its rounds of heartbeats (see read_round), and this is the highest number
-    // that the follower has answered. Before the leader serves a read, it uses these answers to
-    // check that it still leads.
+    // Before it serves a read, the leader checks that it still leads by sending a numbered
+    // heartbeat. Each follower repeats the number in its answer. This is the highest number that
+    // this follower has sent back.
     uint64_t round_acknowledged = 0;
     // The send time of the newest message that the follower has answered, by the leader's clock.
     // For example, if a heartbeat is sent at 10 ms and its answer arrives at 12 ms, this is 10 ms.
@@ -75,7 +75,8 @@ struct Leadership {
     // True once the follower has answered this leader at least once. Before that, the time of the
     // last contact (contact_at) is only a placeholder.
     bool has_answered = false;
-    // The time of the latest report that the follower's process has ended (see PeerGone).
+    // When the leader last learned that this follower had crashed or exited. Time::min() if that
+    // has never happened.
     Time gone_at = Time::min();
     // True: according to its newest answer, the follower has a full disk and takes no entries.
     bool full = false;
@@ -97,9 +98,8 @@ struct Leadership {
     // sends heartbeats with this number, and waits for a quorum to answer. Then it tells the
     // follower up to which index to restore the log.
     uint64_t repair_round = 0;
-    // The index up to which the follower must restore its damaged log. The leader keeps this index
-    // to itself until it has confirmed that it still leads. If there were a newer leader, more
-    // entries could be committed, and the index would be too low.
+    // The follower must restore its damaged log up to this index. The leader sends the index only
+    // after a quorum confirms that it still leads, because a newer leader may have committed more.
     LogIndex repair_asked;
     // If the follower's log is damaged, the leader sends it the lost entries again. This repair is
     // complete when the follower's log is durable up to this index. The index is 0 until the leader
@@ -111,8 +111,8 @@ struct Leadership {
     uint64_t context;
     // The state machine must apply the log up to this index before the read is answered.
     LogIndex index;
-    // The leader numbers its rounds of heartbeats (see read_round). This read may proceed once a
-    // quorum has answered the round with this number.
+    // The heartbeat number that this read is waiting for. The read can proceed once a quorum has
+    // answered a heartbeat with this number.
     uint64_t round;
   };
 
@@ -125,9 +125,9 @@ struct Leadership {
   }
   Progress* find(NodeId id) { return const_cast<Progress*>(std::as_const(*this).find(id)); }
 
-  // Begins a new round of heartbeats, with which the leader checks that it still leads (see
-  // read_round). Returns the round's number. If the current call of Raft::step() has already begun
-  // a round, that round is reused.
+  // To check that it still leads, the leader sends a numbered round of heartbeats. This function
+  // schedules a round and returns its number. If a round is already waiting to be sent, no second
+  // one is needed.
   uint64_t begin_read_round() {
     if (!read_round_new) ++read_round;
     read_round_new = true;
@@ -140,9 +140,9 @@ struct Leadership {
   // The index of the no-op entry that this leader appended at the beginning of its term. Until this
   // entry is committed, the leader does not know which older entries are committed.
   LogIndex term_start_index;
-  // The leader commits nothing before this time. Until then, an earlier leader may still answer
-  // reads without asking a quorum (see RaftConfig::lease), and its answers would miss the new
-  // commits. The value is Time::min() if there is no need to wait.
+  // With leases, the old leader may keep answering reads for a while after it was replaced. If the
+  // new leader committed a write now, those reads would miss it. So the new leader commits nothing
+  // before this time (Time::min(): no wait).
   Time commits_from = Time::min();
 
   // The number of the newest round of heartbeats. Followers copy the number into their answers.
@@ -162,8 +162,8 @@ struct Leadership {
   Time transfer_until;
   // True once the leader has asked the chosen follower (`transfer_to`) to start an election.
   bool transfer_sent = false;
-  // True once the leader has asked a follower to take over. The new leader will commit without
-  // waiting for this leader's lease to end, so this leader must stop using the lease.
+  // True once this leader has asked a follower to take over. It must then stop using its lease,
+  // because the new leader may commit at once.
   bool lease_given_up = false;
 
   // The leader computes the timestamps of new entries from these two values. log_time_base is the

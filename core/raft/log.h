@@ -56,8 +56,8 @@ class Log {
     const Entry& entry = at(index);
     return {entry.index, entry.term, entry.log_time};
   }
-  // Returns true if the log has an entry with the index and the term of `mark`. This includes the
-  // last entry that compaction has removed, because the log still remembers its index and term.
+  // Returns true if the log has an entry with the same index and term as `mark`. The last entry
+  // removed by compaction also counts.
   bool holds(const EntryMark& mark) const {
     return mark.index >= base_.index && mark.index <= last_index() &&
            term_at(mark.index) == mark.term;
@@ -108,11 +108,9 @@ class Log {
     last_index_ = base.index;
   }
 
-  // Returns the highest index up to `limit` whose entry has a term of at most `term`. If there is
-  // none, returns min(base_index(), limit).
-  //
-  // This lets a leader and a follower skip a whole term of conflicting entries in one round trip
-  // (thesis §3.5).
+  // Returns the last index, up to `limit`, whose term is at most `term`. For example, if entries 1
+  // to 4 have the terms 1, 1, 3, 3, then limit 4 and term 2 give index 2. Used to skip many
+  // conflicting entries at once (thesis §3.5). Without a match, returns min(base_index(), limit).
   LogIndex last_index_not_above(LogIndex limit, Term term) const {
     LogIndex high = limit < last_index() ? limit : last_index();
     // Terms never decrease within a log, so a binary search is possible. A linear search would be

@@ -34,9 +34,8 @@ void MemberLists::add_report(NodeId from, MemberList list) {
   reports_[from] = std::move(list);
 }
 
-// Returns true if this node accepts a list of members from the node `from`. The sender must be a
-// member, according to this node's log or to the copy of the member list that this node keeps in
-// case its log is lost.
+// Returns true if the node `from` may send us its list of members. Only members may do so. We check
+// both our own list and its backup on disk.
 bool MemberLists::may_report(NodeId from) const {
   if (from == kNoNode || find_in(own_, from) != nullptr) return true;
   const auto stored = reports_.find(kNoNode);

@@ -51,9 +51,9 @@ class MemberLists {
   // - This node's own backup on disk, which it keeps in case its log is lost: `from` is kNoNode.
   void add_report(NodeId from, MemberList list);
 
-  // This node's own list of members may be out of date, so it also keeps the lists that other nodes
-  // send it. This function looks for `id` in its own list, and then in every newer list, and
-  // returns all matches. The pointers are valid until a list changes.
+  // This node may have missed a change of the members. So this function looks for `id` not only in
+  // the node's own list, but also in more recent lists from other nodes. It returns every match.
+  // The pointers are valid until a list changes.
   std::vector<const Member*> find(NodeId id) const;
   // Returns true if a member has both this node id and this data directory id. The function
   // searches this node's own list of members, and any newer lists that other nodes have sent.

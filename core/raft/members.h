@@ -26,14 +26,11 @@ struct Member {
   // False: this member is a learner. It receives the log, but does not vote, and does not count
   // towards a quorum.
   bool votes = true;
-  // Every data directory gets a random id (see Identity::directory_id). If a member's disk is
-  // wiped, this id changes. The other nodes then refuse the member, because it has lost its log and
-  // its vote.
-  // For members that were in the group from the start, this field is 0, and the other nodes learn
-  // the id when they first connect.
+  // The random id of the member's data directory. It lets other nodes detect and refuse a member
+  // whose disk was wiped. 0 for founding members, whose ids are learned when they first connect.
   uint64_t directory_id = 0;
-  // The address of the member, as HOST:PORT. If it is empty, the other nodes look up the member's
-  // address in their configuration. Raft does not use the address.
+  // Where to reach this member, as HOST:PORT. Only the network code uses it. If it is empty, the
+  // address comes from the --peers option.
   std::string address = {};
 
   friend bool operator==(const Member&, const Member&) = default;
@@ -91,8 +88,9 @@ class Members {
   // new voters are included.
   bool is_voter(NodeId id) const { return votes_in(members_, id) || votes_in(previous_, id); }
 
-  // Returns what the leader must write into its log to change the members to `next`. If the voters
-  // change, a second entry must follow later (see without_previous()).
+  // Begins a change of the members to `next`, and returns the list to write to the log. If the
+  // voters change, that list holds both the old and the new members. The leader later ends the
+  // change with without_previous().
   // REQUIRES: members_error(next) is empty, !is_changing().
   Members change_to(std::vector<Member> next) const;
   // During a change of the voters, this object holds both the old and the new members. Returns a
@@ -129,8 +127,8 @@ class Members {
   // example, if get() returns 9, 7 and 4 for three voters, the result is 7.
   template <class Value, class Get>
   static Value majority_value(const std::vector<Member>& members, const Get& get) {
-    // A union does not initialise its members, so the array is not filled with zeros. This saves
-    // time, which matters because a leader calls majority_value() several times in each step.
+    // The leader calls this function very often, and zeroing the array each time would be slow. So
+    // wrap the array in a union, which leaves it uninitialised.
     union Uninitialised {
       Uninitialised() {}
       std::array<Value, kVotersMax> values;

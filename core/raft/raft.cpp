@@ -13,9 +13,8 @@ namespace {
 // A message may normally raise this node's term by at most this much. Otherwise, a forged message
 // could use up all terms, and there could be no more elections.
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
-// The most that one message can raise this node's term. A large increase (above kTermStepMax) is
-// allowed only once per election timeout. That lets a node that is far behind catch up, but keeps
-// an attacker from quickly pushing the term to the largest 64-bit number.
+// A node that is far behind may raise its term by this much, but only once per election timeout. So
+// forged messages cannot quickly use up all terms.
 constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
 // Each node has a priority, and a leader hands leadership over to a node with a higher one. So a
 // leader that steps down because of a slow disk could get leadership straight back. To prevent
@@ -362,9 +361,8 @@ void Raft::forget_members_after(LogIndex last) {
   while (members_at_.back().index > last) members_at_.pop_back();
 }
 
-// Records that a leader may hold a lease for the duration `lease`. If this node is elected
-// meanwhile, it commits nothing until the lease ends, so that the old leader cannot return outdated
-// values.
+// Remembers not to commit anything as a new leader until `lease` has passed. The old leader may
+// answer reads for that long, and would not see the new writes.
 void Raft::expect_lease(Duration lease) {
   if (lease <= Duration(0)) return;
   // `lease` may come from a forged message. So cap it at one election timeout, the longest that a
@@ -389,9 +387,8 @@ void Raft::become_follower(Term term, NodeId leader) {
     leading_.reset();
     reset_election_deadline();
   }
-  // If disk damage has erased this node's votes, it may already have voted in the new term without
-  // knowing it. So it stores the placeholder kForgottenVote as its vote, which keeps it from voting
-  // a second time.
+  // Normally, a node starts a new term with no vote cast. But if disk damage has erased its votes,
+  // it may have voted in this term already. So mark the vote as used (kForgottenVote).
   if (term > hard_state_.term) set_hard_state(term, votes_lost() ? kForgottenVote : kNoNode);
   role_ = Role::kFollower;
   leader_ = leader;

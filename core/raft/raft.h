@@ -132,15 +132,14 @@ struct Propose {
   uint64_t context;
   Bytes data;
 };
-// Asks this leader for a read index (thesis §6.4). Once the log is applied up to that index, a
-// linearizable read can be answered. The result comes in Output::reads_ready or
-// Output::reads_refused, with the same `context`. Several reads can share one request.
+// A client wants to read, and must not get outdated data. This input asks the leader to confirm
+// that it still leads (thesis §6.4). Raft returns `context` in Output::reads_ready or
+// Output::reads_refused.
 struct ReadRequest {
   uint64_t context;
 };
-// Before a follower answers a read, it asks the leader how far the log is committed
-// (ReadIndexRequest). This struct passes the leader's answer to Raft: the index and term of a
-// committed entry. The follower can then answer the read without waiting for the next append.
+// Tells a follower that the entry with this index and term is committed, so that a waiting read
+// need not wait for the leader's next heartbeat.
 struct Committed {
   LogIndex index;
   Term term;
@@ -150,10 +149,10 @@ struct Committed {
 struct Synced {
   uint64_t persist_number;
 };
-// Reports that a snapshot taken by this node is now safely on disk.
-// REQUIRES: the snapshot's last entry (id.last.index) is committed.
-// REQUIRES: the field `base`, the last log index to delete, is at most id.last.index and at most
-// durable_index().
+// This node has taken a snapshot, and it is now safely on disk. Raft can therefore delete the log
+// up to the index `base`.
+// REQUIRES: all entries in the snapshot are committed.
+// REQUIRES: all entries up to `base` are in the snapshot, and are durable in the log.
 struct SnapshotSaved {
   SnapshotId id;
   // The last log entry to delete, both from memory and from disk. It need not be the snapshot's
@@ -165,8 +164,7 @@ struct SnapshotSaved {
 // the snapshot into memory, and is ready to replace the content of the state machine with it.
 struct SnapshotInstalled {
   SnapshotId id;
-  // The members of the group according to the snapshot. Empty if the group still had its original
-  // members, because no membership change came before the snapshot.
+  // Who was in the group when the snapshot was taken. Empty means the original members.
   Members members = {};
 };
 // Reports that the disk has become full (`full` is true), or that it has room for new entries again
@@ -251,8 +249,8 @@ struct Output {
   // over. They will never enter the log. Each is identified by the number in Propose::context.
   std::vector<uint64_t> refused;
 
-  // A read that the caller may answer. A quorum or a lease has confirmed that this node was still
-  // the leader after the read arrived.
+  // A read that is safe to answer, because this node has confirmed that it was still the leader
+  // after the read arrived.
   struct ReadReady {
     uint64_t context;
     // The read may be answered as soon as the state machine has applied the log up to this index.
@@ -323,12 +321,10 @@ class Raft {
   Raft(const RaftConfig& config, HardState hard_state, Log log, std::optional<SnapshotId> snapshot,
        Time now, uint64_t repair = 0, const Members& members = {});
 
-  // Processes `inputs`, and everything that is due at the time `now`, such as heartbeats and
-  // timeouts. Changes of the members are handled after that, and proposals last.
-  //
-  // The `inputs` are moved from, so do not use them afterwards. `out` is cleared first, so it can
-  // be reused for every step.
-  // REQUIRES: `now` is not before the time of the previous step.
+  // Gives Raft the current time and new inputs. Raft clears `out` and fills it with what the caller
+  // must do next. Membership changes and proposals are handled last. Do not use `inputs`
+  // afterwards, because they are moved from.
+  // REQUIRES: `now` never goes backwards.
   void step(Time now, std::span<Input> inputs, Output& out);
 
   // Changes the priority of this node, which says how much it is preferred as the leader.
@@ -360,8 +356,8 @@ class Raft {
   // Returns the members of the group according to this node's log. A change of the members applies
   // as soon as it is in the log, even if it is not committed yet (thesis §4.1).
   const Members& members() const { return members_at_.back().members; }
-  // Returns all nodes that this node may have to talk to: the current members, and also those that
-  // an uncommitted change has removed.
+  // Returns the nodes that this node may need to contact: the current members, plus any whose
+  // removal is not committed yet.
   std::vector<Member> reachable_members() const;
   // Returns the index of the newest log entry that has changed the group's membership, or 0 if the
   // membership has never changed.
@@ -391,14 +387,14 @@ class Raft {
   // Returns true while this node's log is damaged and is being repaired. The log then lacks entries
   // that the node once held durably.
   bool is_repairing() const { return repair_ != 0; }
-  // Returns true if this node is repairing its damaged log, and has lost its term and its vote in
-  // the damage.
+  // Returns true if this node has lost its stored term and vote through disk damage, and has not
+  // finished its repair yet.
   bool votes_lost() const { return is_repairing() && hard_state_.voted_for == kForgottenVote; }
   // Returns the index up to which this node must copy the leader's log in order to repair its own
   // damaged log. Returns 0 if the log is not damaged, or if the leader has not sent that index yet.
   LogIndex repair_index() const { return is_repairing() ? repair_index_ : LogIndex(0); }
-  // Returns true if this node leads, but new commands must wait because too many voters have a full
-  // disk. Reads still work, and so do no-op entries, for which the storage reserves space.
+  // Returns true if this leader cannot take new commands because too many voters have a full disk.
+  // Reads and no-op entries still work.
   bool lacks_room() const;
   // A shortcut that lets the follower `from` answer a read without waiting for a round of
   // heartbeats. Returns the index up to which the follower must first apply the log. Returns 0 if
@@ -450,7 +446,7 @@ class Raft {
     LogIndex index;
     Members members;
   };
-  // A request to make data durable (see Output::persist) that is not complete yet.
+  // A disk write that Raft has requested and that is not complete yet.
   struct Persisting {
     uint64_t number;
     // When this write to disk is complete, the log will be durable up to this index. If entries are
@@ -596,23 +592,22 @@ class Raft {
   // leader_ is kNoNode.
   Time leader_heard_at_;
   Time election_deadline_;
-  // The earliest time at which this node accepts another large increase of its term (more than
-  // kTermStepMax). It accepts only one per election timeout, so that forged messages cannot quickly
-  // push the term to the largest possible number (see is_in_reach()).
+  // An attacker could send huge terms to make the term counter overflow. So after one very large
+  // increase of its term, the node refuses another for an election timeout. This is when that pause
+  // ends.
   Time next_leap_at_ = Time::min();
   // Counts how often this node has restarted its election timer in the current term. The count goes
   // into the pseudo-random length of the timeout, so that the length differs each time.
   uint64_t election_attempt_ = 0;
-  // The number of very short election timeouts that this node has left. Normally 0. The node uses a
-  // few short timeouts after it learns that the leader's process has ended, so that a new leader is
-  // elected quickly.
+  // When this node learns that the leader has crashed, there is no point in waiting a full election
+  // timeout. So its next few election attempts use a much shorter timeout. This counts the
+  // remaining attempts.
   int quick_attempts_ = 0;
   // True: the storage has no room for new entries (see StorageFull).
   bool full_ = false;
   uint64_t priority_;
-  // Until this time, the node reports that its priority for becoming leader is 0. The time is set
-  // when it steps down because its disk is slow, so that the new leader does not hand leadership
-  // straight back to it.
+  // Until this time, the node counts as unfit to lead, because its disk was recently too slow.
+  // Other nodes do not hand leadership over to it.
   Time unfit_until_ = Time::min();
 
   // What must be written to disk when the current call of step() ends (see Output::persist).
@@ -622,8 +617,7 @@ class Raft {
   Output::Persist persist_owed_{.hard_state = true};
   // The number of the newest persist request (see Output::persist).
   uint64_t persist_number_ = 0;
-  // The requests to make data durable (see Output::persist) that are not complete yet, oldest
-  // first.
+  // The disk writes that are still in progress, oldest first.
   std::deque<Persisting> persisting_;
   // What this node has on its disk: the log up to durable_index_, and the term and the vote in
   // durable_hard_state_.
@@ -638,8 +632,8 @@ class Raft {
   // leader has sent it.
   LogIndex repair_index_;
 
-  // The time until which an earlier leader may hold a lease, or Time::min(). If this node is
-  // elected, it must not commit before then, or that leader's reads could return outdated values.
+  // Until this time, an old leader may still answer reads on its own. If this node is elected, it
+  // must not commit earlier, or those reads would miss the new writes.
   Time leases_end_at_ = Time::min();
 
   // ---- State of a follower
@@ -649,8 +643,9 @@ class Raft {
   // True if this follower owes the leader an acknowledgement for entries that it has received. It
   // sends the acknowledgement as soon as these entries are durable.
   bool acknowledge_owed_ = false;
-  // If acknowledge_owed_ is true: `round` and `sent_at` of the newest unacknowledged AppendRequest.
-  // The acknowledgement will repeat both, so that the leader knows which request it answers.
+  // A follower acknowledges entries only after it has written them to disk. Meanwhile, it keeps the
+  // number and the send time of the leader's newest request here. It copies both into its reply, so
+  // that the leader can match the reply to the request.
   uint64_t owed_round_ = 0;
   Time owed_sent_at_;
   // A leader that this node ignores until the time distrusted_until_, because that leader has sent

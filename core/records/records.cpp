@@ -33,9 +33,9 @@ constexpr uint64_t kRequirementCost = 20;
 // includes updating the search index. Warning: a command that changes many labels can run for
 // 100 ms before it reaches the limit.
 constexpr uint64_t kChangedLabelCost = 100;
-// Limits the work of searching the index of labels. For example, to find the records that match
-// "cpu>4", a request compares each stored value of the label "cpu" with 4. After this many values,
-// the request stops searching the index.
+// To find the records with "cpu>4", a request goes through all values of "cpu" in the search index.
+// There may be very many. After this many values, it gives up on the index and checks the condition
+// on each record.
 constexpr size_t kSearchedValuesMax = 2000;
 
 std::string key_of(std::string_view table, std::string_view id) {
@@ -180,7 +180,8 @@ std::string Records::plan(const RecordRequest& request, std::vector<Change>& cha
 void Records::store(Change&& change, uint64_t version) {
   const std::string table(table_in(change.key));
   auto found = records_.find(change.key);
-  // A snapshot that is being taken must not include the change, so save the old record first.
+  // A snapshot may be in progress. It must show the record as it was when the snapshot began, so
+  // save a copy before changing the record.
   if (capture_ != nullptr) {
     capture_->keep(change.key, found == records_.end() ? nullptr : &found->second);
   }

@@ -31,8 +31,8 @@ class Records final : public StateMachine {
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
   bool read(std::string_view query, std::string& reply) const override;
   uint64_t hash() const override;
-  // Begins a snapshot, which is a list of items. The first item holds `version_` (a count of the
-  // commands that have changed records). Each further item holds one record.
+  // Begins a snapshot. Its first item is the version number of the whole state, followed by one
+  // item for each record.
   std::unique_ptr<SnapshotSource> begin_snapshot() override;
   std::unique_ptr<StateMachine> make_new() const override { return std::make_unique<Records>(); }
   std::string load(std::string_view item) override;
@@ -43,7 +43,8 @@ class Records final : public StateMachine {
     uint64_t version = 0;  // the version of the state when this record was last changed
   };
   using Capture = MapCapture<std::string, Record>;
-  // Pointers to some of the records in `records_`, by their keys ("TABLE/ID").
+  // A set of records, such as all records with the label env=prod. Maps each record's key
+  // ("TABLE/ID") to the record.
   using Subset = std::map<std::string_view, const Record*>;
   class Source;
 
@@ -75,8 +76,8 @@ class Records final : public StateMachine {
   std::map<std::string, Subset, std::less<>> index_;
   uint64_t version_ = 0;   // the number of commands that have changed something
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all records
-  // While a snapshot is being taken, this object saves the old value of each record that changes.
-  // So the snapshot sees all records as they were at its start. Null at all other times.
+  // Records can change while a snapshot is being taken, but the snapshot must not see these
+  // changes. This object keeps the old values for it. Null if no snapshot is in progress.
   Capture* capture_ = nullptr;
 };
 

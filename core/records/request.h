@@ -51,8 +51,7 @@ inline constexpr uint64_t kRecordCountMax = 1000;
 // A parsed command or query. Its string_views point into the text from which it was parsed.
 struct RecordRequest {
   enum class Verb : uint8_t { kSelect, kPut, kMerge, kDelete };
-  // The labels that a command sets, by their keys. The value nullopt means that the command removes
-  // the label.
+  // Maps each label's key to its new value, or to nullopt if the command removes the label.
   using Labels = std::map<std::string_view, std::optional<std::string_view>>;
 
   Verb verb = Verb::kSelect;

@@ -1,8 +1,6 @@
-// Labels, and selectors that choose records by their labels. A selector such as "env in (prod, qa),
-// tier notin (db), !canary, cpu>4" means the same as in Kubernetes (`kubectl get --selector`).
-//
-// The labels of a record are stored as one text, sorted by key, with a space before each label:
-// " env=prod tier=db".
+// A selector, such as "env=prod, cpu>4", picks records by their labels, as in Kubernetes. A
+// record's labels are stored as one string, sorted by key, with a space before each: " env=prod
+// tier=db".
 #pragma once
 
 #include <cstdint>

@@ -28,9 +28,9 @@ namespace tally {
 
 class Keys {
  public:
-  // Sets the current time to `now`, the timestamp of the log entry that is being applied. Removes
-  // the idempotency keys that have been kept long enough (see Key::forgotten_at).
-  // REQUIRES: `now` is not earlier than in the previous call.
+  // Advances the clock to `now`, the timestamp of the current log entry, and removes the
+  // idempotency keys that are too old.
+  // REQUIRES: `now` never goes backwards.
   void set_time(LogTime now);
 
   // Answers a request. The result is written to `answer`, whose memory is reused. `index` is the
@@ -45,8 +45,8 @@ class Keys {
   // REQUIRES: request.kind == kExecuteOnce.
   void execute(const LogCommand& request, LogIndex index, StateMachine& machine, Answer& answer);
 
-  // Returns true if the idempotency key of `request` is already in this table, or if there is room
-  // for it both in the table and in the quota of the client's IP address.
+  // Returns false if the request's idempotency key is new and there is no room for it: either the
+  // table is full, or the client's IP address already has too many keys.
   bool has_room_for(const LogCommand& request) const;
 
   size_t size() const { return keys_.size(); }
@@ -74,15 +74,13 @@ class Keys {
     Origin origin;
     Remembered remembered;
   };
-  // Identifies one quota of idempotency keys. Each client address has two quotas: one for commands,
-  // and one for asking "was my command executed?", which can also store a key. They are separate,
-  // so that a client that has used up its quota for commands can still ask.
+  // Each client address may store only a limited number of idempotency keys. Commands and questions
+  // ("was my command executed?") count against separate quotas, so that too many commands cannot
+  // block questions. This struct identifies one quota.
   struct Share {
     Origin origin;
-    // When a client asks "was my command executed?" and the answer is no, the nodes store the
-    // command's idempotency key, so that they can refuse the command if it arrives late. These keys
-    // have their own quota. This flag is true for that quota, and false for the quota of normal
-    // commands.
+    // Selects which of the address's two quotas is meant: true for questions ("was my command
+    // executed?"), false for commands.
     bool is_question = false;
     auto operator<=>(const Share&) const = default;
   };
@@ -102,9 +100,8 @@ class Keys {
 
   LogTime now_;
   Capture::Map keys_;
-  // Each client address may store only a limited number of idempotency keys. A Share identifies one
-  // such quota, and this map says how many of its keys are in use. A quota with no keys in use is
-  // not in the map.
+  // One client must not be able to fill the table with its idempotency keys. So this map counts the
+  // keys of each client address. An entry is erased when its count drops to 0.
   std::map<Share, uint64_t> share_counts_;
   // A min-heap that says when to remove each key from the table (Key::forgotten_at).
   std::vector<Deadline> deadlines_;

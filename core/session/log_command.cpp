@@ -34,9 +34,8 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
     command.origin = once->origin;
     command.origin_key_count_max = limits.origin_key_count_max;
     if (once->command.empty()) {
-      // An empty command only asks "was my earlier command executed?". Such questions rarely need
-      // to store an idempotency key, so they get a much smaller quota per client address. (A key is
-      // stored only if the answer is no, to block the command if it arrives late.)
+      // A request without a command only asks "was my earlier command executed?". This rarely needs
+      // to store a new key. So a much smaller limit per client address is enough.
       command.origin_key_count_max = limits.origin_key_count_max / 20 + 1;
     } else {
       command.key_count_max = usable_keys(limits.key_count_max);

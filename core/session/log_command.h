@@ -20,7 +20,8 @@ constexpr LogTime later(LogTime time, uint64_t duration_ns) {
   return LogTime(sum < duration_ns ? std::numeric_limits<uint64_t>::max() : sum);
 }
 
-// A log entry of type kCommand contains one or more of these. core/README.md describes their bytes.
+// A client's request, in the form in which it is stored in the log. One log entry can hold several
+// of them. See core/README.md for the byte format.
 struct LogCommand {
   // These numbers are stored on disk and sent to other nodes, so never give an old number a new
   // meaning.
@@ -64,17 +65,17 @@ struct LogCommand {
   uint64_t key_lifetime_ns = 0;
   // Used only by kExecuteOnce: the nodes store at most this many idempotency keys at the same time.
   uint64_t key_count_max = 0;
-  // Used only by kExecuteOnce: the client's IP address, which is needed to limit the number of
-  // idempotency keys per address. It is 0 if the address is unknown or exempt from that limit. Only
-  // the overall limit `key_count_max` applies then.
+  // Each IP address may store only a limited number of idempotency keys, so kExecuteOnce records
+  // the client's address here. 0 means that the address is unknown or exempt from this limit.
   Origin origin = {};
   // The nodes store at most this many idempotency keys for one client IP address (see also
   // Keys::has_room_for()). Used only by commands that have such a key (kExecuteOnce).
   uint64_t origin_key_count_max = 0;
 
-  // The command for the state machine to execute (only for kExecute and kExecuteOnce). A client
-  // leaves it empty to ask "was my earlier request executed?" without executing anything. The
-  // sequence number or idempotency key says which request is meant.
+  // Used by kExecute and kExecuteOnce:
+  // - Not empty: the command for the state machine to execute.
+  // - Empty: the client only asks whether the request with this sequence number or idempotency key
+  //   was executed.
   std::string_view command = {};
 };
 
@@ -86,11 +87,9 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
 // Appends `command` to the data of a log entry.
 void append_log_command(const LogCommand& command, std::string& data);
 
-// Parses the first LogCommand in `data` into `command`, and advances `data` past it. Returns false
-// if the bytes are not valid.
-//
-// `command.command` is always overwritten. It points into the input bytes, so keep them alive while
-// you use it. The other fields are overwritten only if this kind of command uses them.
+// Parses one command from the front of `data`, and advances `data` past it. Returns false if it is
+// invalid. The result points into the input bytes, so keep them alive. Fields that the command does
+// not use may keep their old values.
 bool read_log_command(std::string_view& data, LogCommand& command);
 
 }  // namespace tally

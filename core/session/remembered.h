@@ -32,12 +32,9 @@ struct Remembered {
   // executed any more, and the client can rely on the answer.
   void execute(LogTime now, std::string_view command, LogIndex index, StateMachine& machine);
 
-  // Answers a request that was already answered once. `out` gets the stored answer, marked as a
-  // duplicate, if:
-  // - `command` is the same as the first time, or
-  // - `command` is empty (the client only asks for the result), or
-  // - the stored answer is "never applied", which is final.
-  // Otherwise, the request is rejected with kOtherCommand.
+  // Answers a repeated request with the stored answer, marked as a duplicate. If the request
+  // contains a different command than the first time, rejects it with kOtherCommand instead. Empty
+  // commands are not compared.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

@@ -56,7 +56,8 @@ std::span<const Answer> ReplicatedState::apply(const Entry& entry) {
   // The timestamp of this entry becomes the current time of the replicated state. Leaders never let
   // the timestamps go back, so std::max() is only a precaution.
   log_time_ = std::max(log_time_, entry.log_time);
-  // Let old sessions and idempotency keys expire before the entry's commands are executed.
+  // Time has advanced, so some sessions and idempotency keys may have expired. Handle that before
+  // executing the commands.
   sessions_.set_time(log_time_);
   keys_.set_time(log_time_);
   size_t count = 0;

@@ -15,12 +15,12 @@ namespace {
 // rebuilt, to drop the deadlines of closed sessions.
 constexpr size_t kDeadlinesSlack = 64;
 
-// When a session changes, its hash is not recomputed at once. At most this many sessions may have
-// an outdated hash, so that Sessions::hash() never has many hashes to recompute.
+// When a session changes, recomputing its hash is put off until later. Once this many sessions are
+// waiting, their hashes are all recomputed, so that the backlog stays small.
 constexpr size_t kChangedSessionsMax = 64;
 
-// The first input of each hash in this file. It makes sure that a session and an answer get
-// different hashes, even if they happen to contain the same numbers.
+// Mixed into each hash, so that a session and an answer get different hashes even if they contain
+// the same numbers.
 enum class HashKind : uint64_t { kSession = 1, kAnswer };
 
 void reject(Reason reason, Answer& answer) {
@@ -190,9 +190,8 @@ uint64_t Sessions::hash() const {
   return hash_sum_;
 }
 
-// A session's hash includes the answers that it stores for client retries. Most of these answers
-// are deleted moments later, so hashing after every change would be wasted work. This function
-// therefore only marks the hash as out of date, to be recomputed later.
+// Marks the session's hash as out of date. It is recomputed later, because the session will
+// probably change again soon.
 void Sessions::mark_changed(Session& session) {
   if (session.has_changed) return;
   if (changed_.size() == kChangedSessionsMax) update_hashes();

@@ -112,9 +112,8 @@ class Sessions {
   };
   using Capture = MapCapture<uint64_t, Session>;
   class Source;
-  // Sessions use the timestamps of the log entries as their clock. When this clock passes `at`, the
-  // node checks the session. If the session has expired, the node ends it. If it was used in the
-  // meantime, the node moves `at` to the new expiry time.
+  // A reminder to check at the time `at` whether `session` has expired. If the session has been
+  // used in the meantime, the check is postponed.
   struct Deadline {
     LogTime at;
     uint64_t session = 0;

@@ -15,8 +15,8 @@ constexpr uint64_t kStateFormat = 4;
 // stored on disk and sent to other nodes, so they must never change.
 enum ItemKind : uint64_t { kStart = 1, kSession = 2, kKey = 3, kMachine = 4, kEnd = 5 };
 
-// SnapshotReader::fill() measures its work in bytes, so that it can stop before it has run for too
-// long. Even a tiny item takes some time, so each item counts as at least this many bytes.
+// Even a tiny snapshot item takes time to process. So when we limit the work per call, each item
+// counts as at least this many bytes.
 constexpr size_t kItemWorkBytesMin = 16;
 // A piece of a snapshot is cut off at max(piece_bytes, kCutBytes) bytes, even in the middle of an
 // item.
@@ -47,8 +47,8 @@ bool SnapshotReader::fill(size_t work_bytes) {
   return true;
 }
 
-// Appends the next item of the snapshot, such as one session, to bytes_. Returns the item's size,
-// or 0 if this call has produced no item.
+// Appends the snapshot's next item, such as one session, to the output buffer. Returns the item's
+// size in bytes, or 0 if nothing was appended.
 size_t SnapshotReader::add_next_item() {
   item_.clear();
   ItemKind kind = kStart;
@@ -76,9 +76,8 @@ size_t SnapshotReader::add_next_item() {
       break;
     case Stage::kDone: break;
   }
-  // It is normal to get no item here, and the caller will simply try again. For example, we may
-  // have just reached the end of the sessions, or the state machine may not have its next item
-  // ready yet.
+  // We got no data for the snapshot this time, for example because the state machine is not ready
+  // yet. The caller will simply try again.
   if (item_.empty()) return 0;
   bytes_.erase(0, std::exchange(taken_bytes_, 0));
   put_number(item_.size() + 1, bytes_);

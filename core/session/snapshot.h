@@ -66,8 +66,7 @@ class SnapshotLoader {
   // Adds the next piece. Returns an empty string, or what is wrong with the piece. After an error
   // this object must not be used any more.
   std::string add(std::string_view piece);
-  // Returns true when all pieces were added, and the state has the hash that it had when the
-  // snapshot was taken.
+  // Returns true if the whole snapshot has been loaded, and its hash is correct.
   bool is_complete() const { return is_complete_; }
   // The last log entry that the state in the snapshot includes.
   LogIndex applied_index() const { return state_.applied_index(); }

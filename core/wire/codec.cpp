@@ -53,8 +53,9 @@ struct Header {
 
 // Returns the checksum of a frame's whole header, except for the checksum field itself.
 uint64_t header_checksum(const char* header) {
-  // The checksum field is in the middle of the header. So hash the bytes after it, and use the
-  // eight bytes before it as the seed.
+  // We need to hash the bytes before and after the checksum field, but XXH3 takes only one buffer.
+  // So the bytes after the field are the buffer, and the eight bytes before it are passed as the
+  // 64-bit seed.
   return XXH3_64bits_withSeed(header + kRestChecksumAt, kFrameHeaderBytes - kRestChecksumAt,
                               get_little_endian<uint64_t>(header));
 }

@@ -39,9 +39,8 @@ constexpr uint16_t common_version(uint16_t own, uint32_t other) {
 // that follows the header.
 inline constexpr size_t kFrameHeaderBytes = 72;
 inline constexpr size_t kFrameBodyBytesMax = kReplyBytesMax + 4096;
-// A frame (encoded message) has up to three parts: a header, a body with the message's fields, and
-// then log entries or snapshot data. This is the maximum size of the third part, in bytes. Even the
-// largest log entry fits.
+// One message can carry up to 8 MiB of log entries or snapshot data. This is more than the largest
+// possible log entry.
 inline constexpr size_t kFrameEntriesBytesMax = size_t{8} << 20;
 inline constexpr size_t kFrameBytesMax =
     kFrameHeaderBytes + kFrameBodyBytesMax + kFrameEntriesBytesMax;

@@ -1,5 +1,6 @@
-// Encodes and decodes the body of a frame, for core/wire/codec.h only. The body holds the fields of
-// a message in protobuf format. Log entries and snapshot data follow the body in the frame.
+// An encoded message consists of a header, a body, and any log entries or snapshot data. This file
+// encodes and decodes the body, which holds the message's fields as protobuf. Other code should use
+// core/wire/codec.h instead.
 #pragma once
 
 #include <cstddef>

@@ -44,22 +44,20 @@ struct AppendRequest {
   LogIndex prev_log_index;
   Term prev_log_term;
   LogIndex commit_index;
-  // The number of the leader's newest round of heartbeats. Once a quorum has echoed it, the leader
-  // knows that it still leads, and can answer the reads that arrived before the round (thesis
-  // §6.4).
+  // Before it answers a read, the leader must check that it is still the leader (thesis §6.4). So
+  // it sends a new round of heartbeats, and waits for a majority to reply. This is the number of
+  // the latest round.
   uint64_t round = 0;
   // When the leader sent this message, by the leader's clock. The follower copies this time into
   // its answer, so that the leader knows how recently it had contact with the follower.
   Time sent_at;
-  // A lease lets a leader answer reads without asking a quorum (see RaftConfig::lease). This is how
-  // long any lease may still last after this message arrives, or 0 if there is none.
-  //
-  // If the follower is elected, it waits out this time before it commits. Otherwise, the old leader
-  // could return outdated values.
+  // For how much longer a leader may answer reads without asking its followers, or 0 if leases are
+  // not used. To keep those reads from being stale, a newly elected leader commits nothing until
+  // this time has passed.
   Duration lease{};
-  // Normally 0. A follower that is repairing its damaged log gives the repair an id
-  // (AppendReply::repair), and the leader sends that id back here. This lets the follower ignore
-  // delayed instructions that were meant for an earlier repair.
+  // A follower with a damaged log picks an id for its repair, and the leader copies the id into
+  // this field. The follower checks the id, because a delayed message could belong to an earlier
+  // repair. Normally 0.
   uint64_t repair = 0;
   // Tells a follower with a damaged log: "Restore your log up to this index and sync it, and you
   // will have all your committed entries back."
@@ -79,21 +77,20 @@ struct AppendReply {
   // If `success` is false: the highest index at which the follower's log may still match the
   // leader's log.
   LogIndex conflict_index;
-  // If `success` is false: the term of the follower's entry at conflict_index. It lets the leader
-  // skip a whole term of conflicting entries at once (thesis §3.5).
+  // The term of the follower's entry at conflict_index, set only on failure. With it, the leader
+  // can go back through its log term by term instead of entry by entry (thesis §3.5).
   Term conflict_term;
   // Copied from the AppendRequest. It tells the leader which append the follower has refused, so
   // that the leader can ignore the refusal of an old one.
   LogIndex prev_log_index;
-  // The follower copies both values from the request. They tell the leader which of its messages
-  // this reply answers. AppendRequest explains them.
+  // These two fields are copied from the AppendRequest, so that the leader knows which message the
+  // follower is answering.
   uint64_t round = 0;
   Time sent_at;
   // True: the follower's disk is full, and it takes no entries at the moment.
   bool full = false;
-  // Normally 0. While the follower's damaged log is being repaired, this is a number that
-  // identifies the repair. Such a follower has lost entries that it may have acknowledged, so the
-  // leader must not rely on its answers to commit entries.
+  // If this is not 0, the follower is saying: "My log is damaged and I have lost entries, so do not
+  // count me when you commit." The number identifies the current repair of the log.
   uint64_t repair = 0;
   // True if disk damage has erased the follower's term and vote, in addition to log entries.
   // Meaningful only while the follower is repairing its log.
@@ -142,9 +139,8 @@ enum class Outcome : uint8_t {
   kOk = 0,
   // This attempt was not applied and never will be. The client can safely try again.
   kNotApplied = 1,
-  // This attempt may have been applied, or may still be applied later. The client can safely repeat
-  // a command if it uses the same session and sequence number, because the nodes then execute the
-  // command only once.
+  // The node cannot tell whether this attempt was or will be applied. The client can safely retry
+  // with the same session and sequence number. The command will not run twice.
   kUnknown = 2,
   // The request was refused, and this attempt has changed nothing. `reason` says why. Repeating the
   // request helps only if the cause is temporary, as with kSessionsFull.
@@ -165,9 +161,8 @@ enum class Reason : uint8_t {
   // The node has given up on the request after NodeConfig::request_timeout. The client gets
   // Outcome::kNotApplied for a read, and Outcome::kUnknown for a write.
   kTimedOut = 3,
-  // While the request was waiting, the leader changed, or the node lost contact with it. The client
-  // gets Outcome::kNotApplied for a read. It gets Outcome::kUnknown for a write, because the write
-  // may still be committed.
+  // The leader changed or became unreachable while the request was waiting. Outcome: kNotApplied
+  // for a read, and kUnknown for a write, which may still be committed.
   kLeadershipLost = 4,
 
   // Do not use the numbers 5 and 6, because they had other meanings in earlier versions.
@@ -195,7 +190,8 @@ enum class Reason : uint8_t {
   kDiskFull = 13,
   // The leader is handing leadership over. The client should try again soon. Outcome: kNotApplied.
   kTransfer = 14,
-  // The state machine has refused the command. ClientResponse::reply says why. Outcome: kRejected.
+  // The state machine refused the command, and its reply explains why. The client gets
+  // Outcome::kRejected.
   kRefused = 15,
   // The client has reused the sequence number or the idempotency key of an earlier command for a
   // different command. The new command was not executed and never will be. Outcome: kRejected.
@@ -207,8 +203,8 @@ enum class Reason : uint8_t {
   // The command has a new idempotency key, but the nodes have no room to store another key.
   // Outcome: kNotApplied.
   kKeysFull = 18,
-  // The command would add records, such as counters, to the state machine, and their number would
-  // then exceed NodeConfig::record_count_max. The client gets Outcome::kRejected.
+  // The state machine has no room for the records that the command would add (see
+  // NodeConfig::record_count_max). The client gets Outcome::kRejected.
   kRecordsFull = 19,
   // The node has been without a leader for longer than an election takes. Probably a majority of
   // the voters is down, or this node cannot reach them. Outcome: kNotApplied.
@@ -238,16 +234,16 @@ struct OpenSessionRequest {
   // A password for the new session, so that other clients cannot use the session. It must be hard
   // to guess, so clients must take it from the operating system's random number generator.
   Bits128 secret;
-  // True if the sender is a node that needs the session for its own use, for example to serve Redis
-  // clients. Some of the cluster's sessions are reserved for nodes (see
-  // NodeLimits::session_count_max). If a client sets this flag, it is ignored.
+  // Nodes need sessions too, for example to serve Redis clients. So some sessions are reserved for
+  // nodes, and a node sets this flag to be allowed one of them. The flag is ignored if a client
+  // sets it.
   bool for_node = false;
 };
 
-// Asks a node to execute a command of the state machine, and to return the reply.
-// If the reply gets lost, the client can ask what happened: it sends the same request again, but
-// leaves the command empty. If the answer is "not executed" (kNeverApplied), the original command
-// will never run, even if it arrives later.
+// This request has two uses:
+// - With a command: execute the command and return its reply.
+// - Without a command: look up the result of the earlier request with this sequence number. If that
+//   request has not run yet, it is cancelled (kNeverApplied).
 struct ExecuteRequest {
   SessionId session;
   // The number of this request within its session, counted from 1. Every attempt has the same
@@ -321,11 +317,8 @@ struct QueryRequest {
 // end, sends it to its own node. After the answer, the program must wait until the node has applied
 // the log up to the read index.
 struct ReadIndexRequest {
-  // The follower's current term, as a promise that it has not voted in a later one. This helps the
-  // leader to confirm that it still leads.
-  //
-  // 0: no promise, because the term is not on disk yet, or because the follower's log is damaged
-  // and it may have forgotten a later term.
+  // The follower's current term, which helps the leader confirm that no newer leader was elected.
+  // It is 0 if the term is not on disk yet, or the follower's log is damaged.
   Term term = {};
 };
 
@@ -341,10 +334,9 @@ struct CloseSessionRequest {
 struct ClientRequest {
   // A number that the sender chooses for this attempt. The answer contains the same number.
   uint64_t request_id = 0;
-  // A follower needs the leader's help: it forwards writes to the leader, and checks with the
-  // leader before it answers a read. Set this to false to forbid both. The follower then refuses
-  // the request and tells the client who the leader is. Only a query that accepts old data may
-  // still be answered.
+  // What a follower does with a request that needs the leader:
+  // - true: it contacts the leader on the client's behalf.
+  // - false: it refuses the request, and tells the client who the leader is.
   bool forward = true;
   // True: another node has forwarded this request. It must not be forwarded a second time.
   bool forwarded = false;
@@ -389,8 +381,9 @@ struct ClientResponse {
   //
   // The age is 0 for a linearizable read, and kAgeUnknown if the node does not know it.
   Duration age = {};
-  // Only for linearizable reads: true if the leader skipped asking a quorum whether it still leads.
-  // It may do so only while it has a lease (see RaftConfig::lease).
+  // Before a linearizable read, the leader normally asks a majority whether it still leads. While
+  // it holds a lease, it may skip this check (see RaftConfig::lease). This flag is true if the
+  // check was skipped.
   bool by_lease = false;
   // What the state machine has answered.
   std::string reply = {};

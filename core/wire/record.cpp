@@ -46,8 +46,8 @@ void append_record(const RecordView& record, std::string& out) {
   const size_t start = out.size();
   out.append(header, kRecordHeaderBytes);
   out.append(record.payload);
-  // Fill in the checksum last. It is computed in a single call, which needs the header and the
-  // payload next to each other in `out`.
+  // Now that the header and the payload are both in `out`, compute their checksum and write it at
+  // the start of the record.
   put_little_endian(record_checksum(out.data() + start, record.payload.size()), out.data() + start);
   out.append(record_bytes(record.payload.size()) - kRecordHeaderBytes - record.payload.size(),
              '\0');

@@ -50,8 +50,8 @@ enum class RecordType : uint8_t {
   kWhole = 39,
 };
 
-// The decoded fields of a record. A record is the format in which a log entry or other data is
-// stored on disk or sent to other nodes.
+// Log entries and some other data are stored and sent in a common format, called a record. This
+// struct holds the fields of one record after decoding.
 struct RecordView {
   RecordType type = RecordType::kNoop;
   uint64_t index = 0;

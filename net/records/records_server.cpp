@@ -119,9 +119,8 @@ int record_request_of(const HttpRequest& http, std::string& text) {
         "all records of the table";
     return 400;
   }
-  // The code below builds a text command such as "put hosts web-1@12" from parts of the URL.
-  // Spaces, braces and '@' are separators in that command, so refuse values that contain them. The
-  // parameter "selector" has its own check further down.
+  // Refuse values that contain spaces, braces or '@', because these are separators in the command
+  // that we build below. The selector is checked separately.
   const std::string& selector = options["selector"];
   for (const std::string& word :
        {table, id, options["version"], options["limit"], options["next"]}) {

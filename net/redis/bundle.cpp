@@ -8,9 +8,8 @@ namespace {
 // When a RedisBundle is cleared, buffers of up to this many bytes are kept, so that the next
 // commands need no new allocation. Larger buffers are freed.
 constexpr size_t kKeptBytes = 256;
-// A command's weight (see RedisBundle::weight()) is 1 + (counters accessed) / kOperationsPerWeight.
-// Large commands weigh more because the cluster must store their long replies, in case a request is
-// repeated.
+// Large commands count more towards the limit on commands in progress, because the cluster must
+// store their long replies. For example, an MGET of 32 counters counts as 1 + 32 / 16 = 3 commands.
 constexpr size_t kOperationsPerWeight = 16;
 
 void put_value(int64_t value, bool resp3, std::string& out) {

@@ -75,7 +75,8 @@ class RedisBundle {
                     std::string& out) const;
 
  private:
-  // kKnown is a command whose reply is known in advance (see add_known_reply()).
+  // Most commands get their reply from the state machine. But some replies are known without it:
+  // PING, for example, gets PONG. Such commands have the kind kKnown.
   enum class Kind : uint8_t { kIncrement, kGet, kMget, kExists, kKnown, kTransaction };
   struct Reply {
     Kind kind;

@@ -56,9 +56,9 @@ bool can_be_queued(const RedisCommand& command) {
          command.verb == RedisVerb::kEcho;
 }
 
-// Adds a command to `bundle`. Returns an empty string on success, and otherwise an error message
-// for the client.
-// REQUIRES: can_be_queued(command), and the command has the right number of arguments.
+// Adds a command to `bundle`. Returns an error message for the client, or an empty string on
+// success.
+// REQUIRES: the command is allowed in transactions, and has the right number of arguments.
 std::string add(const RedisCommand& command, std::span<const std::string_view> arguments,
                 RedisBundle& bundle) {
   if (command.verb == RedisVerb::kPing || command.verb == RedisVerb::kEcho) {
@@ -88,17 +88,16 @@ std::string add(const RedisCommand& command, std::span<const std::string_view> a
 
 }  // namespace
 
-// Replies to a command with an error. Replies must have the same order as the commands. So if
-// earlier commands have no reply yet, this function does nothing and returns Step::kWait, and the
-// caller must try again later.
+// Sends the error `text` to the client. If earlier commands are still unanswered, returns kWait
+// instead, because replies must stay in order.
 RedisServer::Step RedisServer::refuse(Connection& connection, std::string_view text) {
   if (connection.is_busy()) return Step::kWait;
   fail(connection, text);
   return Step::kDone;
 }
 
-// Returns an error if this node cannot take an increment of the counter `name`, because it neither
-// leads nor forwards increments. Otherwise, returns an empty string.
+// Returns an error for the client if this node is not the leader and forwarding is off. Otherwise,
+// returns an empty string.
 std::string RedisServer::refusal(std::string_view name) const {
   if (config_.forward || owner_.redis_is_leader()) return {};
   const std::string address = owner_.redis_leader_address();
@@ -133,8 +132,8 @@ std::string RedisServer::choose_member(Connection& connection, std::string_view 
 bool RedisServer::may_join_bundle(const Connection& connection, const RedisCommand& command) const {
   const RedisBundle& bundle = connection.bundle;
   const size_t names = parsed_.arguments.size() - 1;
-  // `names > 0` keeps the command DBSIZE out of the log. A log entry can access counters only by
-  // name, and DBSIZE takes no names: it counts all counters.
+  // `names` is the number of counters that the command names. It is 0 for DBSIZE, which counts all
+  // counters. A log entry can only access counters by name, so DBSIZE cannot join the bundle.
   return command.kind == RedisCommandKind::kRead && names > 0 && !bundle.empty() &&
          !connection.bundle_sent && !connection.bundle_closed && parsed_.consumed <= kBundleBytes &&
          bundle.read_count() + names <= kReadsPerIncrement * bundle.increment_count();
@@ -154,9 +153,9 @@ RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand
                                       const Arguments& arguments) {
   if (connection.bundle_sent || !connection.slots.empty()) return Step::kWait;
   RedisBundle& bundle = connection.bundle;
-  // A bundle is a group of commands that is sent as one request. If one of them would create a
-  // counter beyond the limit, the whole request is refused. So when the limit is near, an increment
-  // of a new counter is sent alone.
+  // Creating a counter fails if there are too many counters. All other commands in the same request
+  // would then fail, too. So near the limit, a command that creates a counter gets a request of its
+  // own.
   const bool alone = is_near_counter_limit(bundle) && counters().value(arguments[1]) == 0;
   if (bundle.empty()) {
     const std::string error = choose_member(connection, arguments[1]);
@@ -186,8 +185,8 @@ void RedisServer::on_bundle_done(Connection& connection, const Client::Done& don
   connection.bundle_sent = false;
   if (connection.fd >= 0) {
     mark_dirty(connection);
-    // If the log entry holds just one increment and it would overflow, the state machine refuses it
-    // (kRefused) but still gives a reply. put_replies() turns that reply into a Redis error.
+    // Treat kRefused like success: it means that an increment would overflow, and put_replies()
+    // turns the state machine's reply into the right Redis error.
     if (done.outcome == Outcome::kOk || done.reason == Reason::kRefused) {
       counts_.errors += bundle.put_replies(done.reply, connection.resp3, connection.out);
     } else {
@@ -273,9 +272,8 @@ void RedisServer::execute_transaction(Connection& connection) {
                 "EXECABORT NOT_APPLIED Transaction discarded because of previous errors.");
   }
   if (transaction->bundle.command().empty()) {
-    // The state machine has nothing to execute, so reply at once. Either the transaction is empty,
-    // or the reply to each of its commands is already known, as for PING or for a command with
-    // wrong arguments.
+    // A transaction such as "MULTI, PING, EXEC" neither reads nor changes a counter. It needs no
+    // log entry, so send its replies right away.
     put_array(connection.out, transaction->bundle.size());
     counts_.errors += transaction->bundle.put_replies({}, connection.resp3, connection.out);
     return;

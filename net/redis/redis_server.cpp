@@ -44,8 +44,7 @@ constexpr size_t kHeldInputBytesMax = size_t{80} << 10;
 // iteration of the event loop.
 constexpr Duration kTurnMax = std::chrono::milliseconds(10);
 
-// The endpoint (sender address) from which the Redis server sends each ReadIndexRequest to the
-// node.
+// The sender id that the Redis server uses when it asks the node for a read index.
 constexpr Endpoint kReadsEndpoint = RedisServer::kFirstEndpoint;
 
 }  // namespace
@@ -146,8 +145,8 @@ void RedisServer::on_connection_ready(Connection& connection, uint32_t events) {
 
 // Returns how many more bytes the server may read from the connection now.
 size_t RedisServer::input_room(const Connection& connection) {
-  // Ignore the buffer's limit while its first command is incomplete, or a very large command could
-  // never run. The parser still limits the size of a command.
+  // If the first command is still incomplete, keep reading even if the buffer is full. Otherwise, a
+  // very large command could never arrive. The parser limits its size.
   if (connection.in.size() < connection.need) return kReadBytes;
   return kHeldInputBytesMax - std::min(kHeldInputBytesMax, connection.in.size());
 }
@@ -257,9 +256,9 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes, Al
   }
 }
 
-// Pauses the client's reads, such as GET, until this node has checked with the leader that it is up
-// to date. `bytes` is how much of the client's input is waiting now. The check will cover only the
-// reads in those bytes.
+// This node might have outdated data, so it must check with the leader before it answers a GET.
+// This function puts the connection on the waiting list for that check. `bytes` is the size of the
+// commands that are waiting.
 void RedisServer::wait_for_index(Connection& connection, size_t bytes) {
   connection.reads = true;
   // A read must see every write that finished before the read arrived. So the read index that we
@@ -445,8 +444,8 @@ void RedisServer::on_done(const Client::Done& done) {
   }
 }
 
-// Queues the connection in `resuming_` if it still has commands to execute, or must be closed.
-// resume_some() does this work later.
+// Schedules the connection to be handled later, if it still has commands to execute or needs to be
+// closed.
 void RedisServer::resume(Connection& connection) {
   const bool has_more = !connection.in.empty() || connection.ended || connection.fd < 0;
   if (!has_more || connection.resumes) return;

@@ -211,33 +211,29 @@ class RedisServer final : public FrontEnd {
     //
     // Failing MULTI would not help: the commands after it would run outside any transaction.
     bool relies_on_watch = false;
-    // Which session this connection is using, as an index into the server's session pool
-    // (net/redis/session_pool.h). Sessions keep retried commands from running twice. Valid only
-    // while the connection has unfinished commands (is_busy()).
+    // The index of this connection's session in the server's session pool. Valid only while the
+    // connection has unfinished commands.
     uint32_t member = 0;
     // The number of the command in `slots[0]`. Commands are numbered consecutively, and each answer
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
     uint32_t first_slot = 0;
     size_t need = 0;  // `in` is incomplete until it has this many bytes; don't parse it before
-    // How many bytes of input were waiting when this connection began to wait for the leader to
-    // confirm its reads. The confirmation covers only these bytes. A GET that arrives later needs a
-    // new one, or it could miss recent increments.
+    // How many bytes of input had arrived when the connection began to wait for the leader. Reads
+    // that arrive later must wait again, or they could return stale data.
     size_t read_bytes = 0;
     Time read_by;           // reads that have no read index by this time get an error
     Time moved_at;          // while `blocked` is true: when the client last read or sent data
     size_t held_bytes = 0;  // the part of RedisServer::held_bytes_ that belongs to this connection
-    // The client's unanswered standard Redis commands, such as INCR. They all go into one log
-    // entry. Tally's own commands, such as TALLY.INCRBY, are kept separately, and a connection
-    // never has both kinds in progress at once.
+    // A client can send many standard Redis commands, such as INCR, without waiting for the
+    // replies. The server collects them here and writes them to the log as one entry.
     RedisBundle bundle;
-    // The TALLY commands that wait for the node's answer, in order. Each is a separate request, so
-    // that the cluster can recognize it if the client retries just that command.
+    // The client's TALLY.* commands that are still in progress, oldest first. Each is sent to the
+    // cluster separately, so that it can be retried separately.
     std::vector<Slot> slots;
     std::unique_ptr<Transaction> transaction;  // null: the client is not between MULTI and EXEC
     std::string in;                            // received commands that are not executed yet
-    // A backlog of unsent replies, in blocks, for a client that reads too slowly. New replies are
-    // first written to `out`. When `out` holds kReplyBlockBytes and cannot be sent, its content is
-    // appended to this backlog as one block.
+    // New replies are written to `out`. If the client reads too slowly, `out` fills up. Its content
+    // then moves to `unread`, where it waits to be sent.
     std::vector<std::string> unread;
     std::string out;
     size_t unread_bytes = 0;  // the total size of all blocks in `unread`
@@ -391,8 +387,8 @@ class RedisServer final : public FrontEnd {
   // If the leader has not answered the last ReadIndexRequest by this time, the request is
   // considered lost, and the server sends another one. kNever: no answer is expected.
   Time answer_by_ = kNever;
-  // The leader's answer to the latest ReadIndexRequest: this node must apply the log up to this
-  // index before it answers the reads in `asking_`. Cleared once they are answered.
+  // Before answering reads, this node asks the leader how far it must apply the log to be up to
+  // date. This is the leader's answer. It is cleared once the reads are answered.
   std::optional<LogIndex> read_index_;
   uint64_t question_ = 0;          // the request id of the last ReadIndexRequest
   Time ask_again_at_;              // after a failed ReadIndexRequest: when to send the next one

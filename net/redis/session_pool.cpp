@@ -9,9 +9,8 @@ namespace tally {
 namespace {
 
 constexpr uint64_t kOperationsPerSession = kSessionWindow - 1;
-// A session can have only a limited number of operations in flight, and a client often starts
-// several in a row. So the pool prefers to give the client a session that is at most half full.
-// Otherwise, the client might soon have to wait.
+// A session can run only a limited number of operations at once. In a nearly full session, a client
+// would soon have to wait. So the pool prefers sessions that are at most half full.
 constexpr uint64_t kRoomyCount = kOperationsPerSession / 2;
 
 // A session resends a request that has no answer after this time. The request or its answer can get

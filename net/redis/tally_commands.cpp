@@ -125,9 +125,8 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     return std::string(kNotAnInteger);
   }
   if (increments) {
-    // Store a hash of the counter's name with the result. The client can later look up the result
-    // by session and sequence number, and the hash lets the server detect if the client then names
-    // the wrong counter.
+    // Have the cluster remember which counter this increment was for, as a hash of the name.
+    // TALLY.OUTCOME can then reject a query that names a different counter.
     increment.wants_name_hash = session.has_value();
     execute.command = increment_command(increment);
   } else if (increment.lower || increment.upper) {
@@ -324,8 +323,8 @@ void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
   const Client::Done& done = *slot.done;
   const bool applied = done.outcome == Outcome::kOk;
   const bool refused = done.reason == Reason::kRefused;
-  // True if the client has identified the increment by an idempotency key (the option ONCE), and
-  // not by the options SESSION and SEQ.
+  // A client can ask about an increment by idempotency key or by sequence number. The server sets
+  // `name_hash` only in the second case. So 0 means that the client asked by key.
   const bool by_key = slot.name_hash == 0;
   if (done.reason == Reason::kExpired) {
     return fail(connection, by_key ? kKeyExpired : kSessionExpired);

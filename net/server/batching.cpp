@@ -6,19 +6,20 @@
 namespace tally {
 namespace {
 
-// The leader waits at most this long for more requests, in order to write them to disk in one
-// batch. Most waits end much earlier. A limit of half a millisecond proved too short on busy
-// processors.
+// The leader waits briefly for more requests, so that it can write them to disk together. This is
+// the upper limit; most waits are much shorter. We tried 0.5 ms, but that was too short under high
+// CPU load.
 constexpr Duration kGatherMax = std::chrono::milliseconds(2);
-// If the leader has just answered more than this many clients, it does not wait to batch their next
-// requests. Waiting for all of them would take too long.
+// A client that gets an answer usually sends its next request right away. The leader waits for
+// these requests, to write them to disk together. It skips the wait if it has answered more clients
+// than this, because that would take too long.
 constexpr size_t kAnsweredMax = 24;
 // After committing, say, 5 requests, the leader waits briefly for 5 new ones, to write them to disk
 // together. If fewer arrive, that is a miss. After 8 misses in a row, the leader concludes that
 // waiting does not pay off, and tries it only occasionally (see kSkippedMax).
 constexpr uint64_t kMissedMax = 8;
-// If waiting for a larger batch has repeatedly been useless, the leader mostly stops doing so. It
-// still waits at one in every kSkippedMax opportunities, to find out whether waiting helps again.
+// When waiting for more requests has stopped paying off, the leader waits only once in 64 times, to
+// see whether it helps again.
 constexpr uint64_t kSkippedMax = 64;
 
 }  // namespace
@@ -40,9 +41,8 @@ void Batching::on_turn(const Turn& turn) {
   }
   deaf_until_ = Time::min();
   const Time batch_began = std::exchange(batch_began_, kNever);
-  // Waiting for more requests pays off when several clients have just been answered and are about
-  // to send again. So wait only if a batch with two or more commands has just been committed. With
-  // one command, there is probably only one client, and waiting would just slow it down.
+  // Do not wait for more requests if no batch was just committed, or if it had only one command. A
+  // lone client gains nothing from batching.
   if (batch_began == kNever || applied_count < 2) return;
   if (turn.answered_count == 0 || turn.answered_count > kAnsweredMax || !take_chance()) return;
   wanted_ = applied_count;

@@ -48,8 +48,8 @@ class Batching {
   // Must be called at the end of every iteration of the event loop.
   void on_turn(const Turn& turn);
 
-  // The server should sometimes pause reading from clients, so that requests pile up and form a
-  // larger batch. Returns the time at which the pause ends, or Time::min() if there is no pause.
+  // Returns the time until which the server should not read from clients, so that their requests
+  // pile up into a larger batch. Time::min() means no pause.
   Time deaf_until() const { return deaf_until_; }
 
   // Returns true while the server should hold back write requests. More requests will probably
@@ -59,17 +59,17 @@ class Batching {
   // either it has enough of them, or the time is up. `kept` is the number of requests collected so
   // far.
   bool is_over(Time now, uint64_t kept) const { return kept >= wanted_ || now >= keeps_until_; }
-  // Returns the time at which the server must stop holding requests back, or kNever if it is not
-  // holding any back.
+  // The server sometimes holds requests back, to write them to disk together. Returns the time at
+  // which it must stop waiting for more, or kNever if it is not waiting.
   Time keeps_until() const { return keeps_until_; }
-  // To save disk writes, the server sometimes collects client requests for a moment before it
-  // passes them to Raft. Call this function when the server has finished collecting. `kept` is the
-  // number of requests that it collected.
+  // The server holds requests back for a moment, so that they can share one disk write. Call this
+  // when it releases them. `kept` is how many there were.
   void release(uint64_t kept);
 
  private:
-  // Returns true if the leader should wait for more requests, to write them to disk together. If
-  // waiting has not helped several times in a row, the leader skips 63 out of 64 waits.
+  // Waiting for more requests can save disk writes, but wastes time if none arrive. Returns true if
+  // waiting has helped recently. Otherwise, returns true only occasionally, to test whether it
+  // helps again.
   bool take_chance();
 
   Time deaf_until_ = Time::min();
@@ -79,8 +79,8 @@ class Batching {
   uint64_t wanted_ = 0;         // the number of requests to wait for; 0: do not wait
   Time keeps_until_ = kNever;
   uint64_t missed_count_ = 0;  // consecutive waits in which fewer than wanted_ requests arrived
-  // How many waits the leader has skipped because recent waits were useless. At kSkippedMax, it
-  // tries waiting again.
+  // The number of times in a row that the leader did not wait for a larger batch, because waiting
+  // had not helped recently.
   uint64_t skipped_count_ = 0;
 };
 

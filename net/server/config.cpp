@@ -266,8 +266,8 @@ std::string parse_number(const std::string& text, const ServerOption& option, ui
   return fmt::format("'{}' is not a whole number from {} to {}", text, option.least, option.most);
 }
 
-// Adds an optional field to `message`, which is part of the protobuf schema of the configuration
-// file. Returns the field, so that the caller can change it.
+// Adds an optional field with the given name and type to the protobuf message definition `message`.
+// Returns the field, so that the caller can adjust it.
 FieldDescriptorProto& add_field(std::string_view name, FieldDescriptorProto::Type type,
                                 DescriptorProto& message) {
   FieldDescriptorProto& field = *message.add_field();
@@ -278,8 +278,8 @@ FieldDescriptorProto& add_field(std::string_view name, FieldDescriptorProto::Typ
   return field;
 }
 
-// Returns the format of the configuration file. The file contains a protobuf message in text
-// format, with one field for each option that may be in the file.
+// The configuration file is a protobuf message in text format. Parsing it requires a schema. This
+// function builds the schema from the list of server options.
 google::protobuf::FileDescriptorProto config_format() {
   google::protobuf::FileDescriptorProto file;
   file.set_name("config.proto");

@@ -74,14 +74,11 @@ struct ServerOptions : NodeLimits {
   // A node with a higher priority takes over leadership from a node with a lower priority, as soon
   // as its log has caught up with the log of the leader.
   uint64_t priority = 1;
-  // A lease lets the leader answer reads without asking its followers. 0: no lease. With 1000 ms,
-  // for example, the leader may do so if it has appended and committed an entry in the last 500 ms.
-  // The other 500 ms allow for inexact clocks.
-  // Warning: if a clock is badly wrong, reads may return old values. See RaftConfig::lease.
+  // A lease lets the leader answer reads without asking its followers. This is its length; 0 turns
+  // leases off. Warning: a badly wrong clock can cause stale reads (see RaftConfig::lease).
   Duration lease = Duration(0);
-  // The maximum number of sessions that one IP address can open at this node. In a cluster of 7
-  // nodes, one address can thus open at most 84,000 of the cluster's 100,000 sessions, which leaves
-  // some for other clients.
+  // The maximum number of sessions that one IP address can open at this node, so that one address
+  // cannot use up all of the cluster's sessions.
   uint64_t address_session_count_max = 12'000;
   uint64_t segment_bytes = uint64_t{64} << 20;  // the size of each log file
   // The object to notify when the leader changes, or null. If the process hosts several Raft
@@ -131,8 +128,8 @@ using OptionPlaces = std::map<std::string, std::string, std::less<>>;
 // Reads the configuration file at `path` into `options`, and adds each option's position to
 // `places`. Returns an empty string, or an error such as "FILE:LINE:COLUMN: heartbeat_ms: ...".
 std::string load_config(const std::string& path, ServerOptions& options, OptionPlaces& places);
-// Like load_config(), but parses `text` instead of reading a file. `path` is only used as the FILE
-// in "FILE:LINE:COLUMN", both in error messages and in `places`.
+// Like load_config(), but parses `text` instead of reading a file. `path` is only used to name the
+// file in error messages.
 std::string parse_config(const std::string& text, const std::string& path, ServerOptions& options,
                          OptionPlaces& places);
 

@@ -23,9 +23,8 @@ namespace {
 // How often a node tells its peers how far its log has grown. If the node later loses the end of
 // its log, it finds this out from its peers at its next start.
 constexpr Duration kTellProgress = std::chrono::seconds(1);
-// A node remembers how many times each node, including itself, has written to its log. It saves
-// these counts to disk at least this often. If a log later has fewer writes than its saved count,
-// that log has lost entries.
+// A log can lose entries, for example when an old backup is restored. To detect this, each node
+// keeps track of how far every node's log has grown. It saves these numbers at least this often.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
 // When a peer stops or starts, this node waits this long and then saves the peer's count of log
 // writes. The wait gives a restarted peer time to report its count. The saved count reveals if the
@@ -33,14 +32,14 @@ constexpr Duration kStoreBatches = std::chrono::minutes(10);
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
-// How long the leader may delay new entries for a follower that it does not need for a quorum. That
-// follower then syncs less often.
+// How long the leader may hold back new entries from a follower that is not needed for a quorum.
+// That follower then gets larger batches and needs fewer disk syncs.
 constexpr Duration kDeferral = std::chrono::milliseconds(5);
-// The maximum number of connections to the HTTP port on which clients read and write records. This
-// many connections need at most about 200 MB for requests and answers.
+// The maximum number of connections to the HTTP port. It limits the memory for HTTP requests and
+// answers to about 200 MB.
 constexpr uint64_t kHttpConnectionsMax = 1000;
-// A process with several Raft groups divides --segment-bytes among them, but the division never
-// makes a log file smaller than this.
+// --segment-bytes sets the size of a log file. With several Raft groups in one process, each group
+// gets only a share of that size. This is the lower limit for a share.
 constexpr uint64_t kDividedSegmentBytesMin = uint64_t{1} << 20;
 
 const char* role_text(const Raft& raft) {
@@ -125,15 +124,13 @@ bool has_several_operations(const ClientRequest& request) {
   if (command == nullptr) return false;
   std::string_view rest = command->view();
   Increment first;
-  // The caller rejects commands that have several operations. If the first operation cannot be
-  // parsed, "several operations" would be the wrong error message. So return false, and let the
-  // node reject the command later with a better message.
+  // If not even the first operation can be parsed, return false. The node rejects malformed
+  // commands later, with the right error message.
   if (rest.empty() || !take_operation(rest, first)) return false;
   return !rest.empty();  // take_operation() has removed the first operation
 }
 
-// Converts `options` into the configuration of the node in core/node/node.h. Each call chooses new
-// random seeds.
+// Builds the Raft node's configuration from the server's options. Each call picks new random seeds.
 NodeConfig node_config(const ServerOptions& options, const Identity& identity) {
   NodeConfig config;
   static_cast<NodeLimits&>(config) = options;
@@ -188,9 +185,8 @@ void HostedGroup::undo_first_start() {
   // already, we must keep it. If we came back with a new id, that peer would think our disk was
   // wiped, and refuse us.
   const bool known = transport_ != nullptr && transport_->may_be_known();
-  // Delete the node's identity file only if nothing depends on it. Keep it if it existed before
-  // this start, if a peer may know the identity, or if the node has run and so may have written a
-  // log.
+  // Delete the node's identity file only if it is new and unused: this start created it, no peer
+  // knows the identity, and the node never ran.
   if (!had_past_ && !known && !started_) node_file_.remove();
 }
 
@@ -369,9 +365,9 @@ Time HostedGroup::deadline(bool hears_clients) const {
 void HostedGroup::begin_turn(Time at, bool had_events) {
   if (disk_->has_news()) disk_->deliver();
   if (at >= transport_->deadline()) transport_->on_time(at);
-  // Run the Raft node only if it may have work: a new message, a finished disk operation or a
-  // timeout. We cannot tell here whether a Redis or HTTP request has arrived. So if this group has
-  // such clients, run the node after every socket event.
+  // Running an idle Raft node wastes time. So run it only after a message, a finished disk
+  // operation or a timeout. If the group serves Redis or HTTP, also run it after any socket event,
+  // which may be a request.
   has_stepped_ = has_news_ || disk_->delivered_count() != seen_disk_count_ ||
                  (had_events && !front_ends_.empty()) ||
                  at >= std::min({node_deadline_, front_end_deadline(), batching_.keeps_until()});
@@ -543,9 +539,9 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
   has_news_ = true;
   if (request == nullptr) return node_->receive(std::move(envelope));
   metrics_.on_request(from_client, monotonic_now);
-  // Every node keeps a command's reply in memory until the client confirms that it got the reply. A
-  // command with several operations has a long reply, so a client that never confirms could fill
-  // the nodes' memory. We therefore accept such commands only from this node's own Redis server.
+  // Every node stores each reply until the client acknowledges it. Commands with several operations
+  // have long replies, so a bad client could use them to fill the nodes' memory. Refuse such
+  // commands.
   if (from_client && has_counters_ && has_several_operations(*request)) {
     return refuse(envelope, Outcome::kRejected, Reason::kBadRequest,
                   "a command may change only one counter; to change several at once, use MULTI and "
@@ -617,8 +613,8 @@ std::string HostedGroup::on_members_command(const net::MembersCommand& command) 
     std::vector<Member> members;
     for (const net::Member& message : messages) {
       Member member = from_message(message);
-      // The client sends each member without the id of its data directory, because clients do not
-      // know these ids. If the member is already in the group, copy the id from the current list.
+      // Clients do not know the data directory ids of existing members, so fill them in from the
+      // current member list.
       const Member* current = node_->raft().members().find(member.id);
       if (current != nullptr && member.directory_id == 0) {
         member.directory_id = current->directory_id;
@@ -686,9 +682,8 @@ void HostedGroup::hand_over() {
   if (!started_) return;
   has_news_ = true;
   handing_over_ = node_->raft().is_leader() && node_->raft().members().voter_count() > 1;
-  // A leader hands leadership over to a voter that has a higher priority and has caught up. This
-  // node is about to stop, so it takes the lowest priority. Otherwise, the next leader might hand
-  // leadership straight back.
+  // Drop to the lowest priority, so that no leader hands leadership to this node while it is
+  // shutting down.
   node_->set_priority(0);
   if (handing_over_) node_->request_transfer(kNoNode);
 }

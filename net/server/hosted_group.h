@@ -145,8 +145,8 @@ class HostedGroup final : private Clock,
   const Time started_at_ = monotonic_now();
   bool handing_over_ = false;
   std::string failure_;
-  // True if the node has received a message or a command since its last step, and so needs another
-  // step. Without this flag, all groups of the process would have to take a step after every event.
+  // True if the node has received a message or command that it has not processed yet. This lets the
+  // event loop skip idle Raft groups.
   bool has_news_ = false;
   uint64_t seen_disk_count_ = 0;  // PosixDisk::delivered_count() after the last step
   bool has_stepped_ = false;  // the node has executed a step in this iteration of the event loop

@@ -164,8 +164,9 @@ class HttpServer::Client final : private Watcher {
       return end();
     }
     answer_ = {};
-    // If the next request is already in `received_`, EPOLLIN may never come. Wait for EPOLLOUT
-    // instead: a socket is almost always writable, so on_ready() runs again at once.
+    // The client may have sent its next request already, and we may have read it into `received_`.
+    // Waiting for more input (EPOLLIN) could then hang forever. So wait for EPOLLOUT, which
+    // normally fires immediately.
     watch(received_.empty() ? EPOLLIN : EPOLLOUT);
   }
 

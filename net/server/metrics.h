@@ -53,9 +53,8 @@ class Metrics {
     // To save time, read the clock only for the first request of each batch.
     if (received_count_++ == 0) received_at_ = now();
   }
-  // Updates the metrics. Must be called after each step of `node`. The server sometimes queues
-  // requests briefly, so that they can share one disk write (net/server/batching.h). Pass true for
-  // `kept` if any requests are in this queue.
+  // Updates the metrics. Call this after each step of `node`. `kept` is true if the server is
+  // keeping some requests back for the next batch.
   void on_step(Time now, const Node& node, bool kept);
   // Records the latency of the commands that were just answered. Must be called each time the
   // server has sent the node's answers to the clients.
@@ -92,7 +91,7 @@ class Metrics {
     Time at;         // when the entries were added
     uint64_t count;  // the number of commands in these entries
   };
-  // A stage that every batch of log entries passes through, such as "durable" or "committed".
+  // Measures how long log entries take to reach one stage, such as "durable" or "committed".
   struct Stage {
     LatencyHistogram latency;   // for each command: the time from the proposal to this stage
     std::deque<Batch> waiting;  // batches that have not reached this stage yet, oldest first

@@ -339,9 +339,9 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
 std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
-  // This node continues alone, so it must refuse connections from all former members. The saved
-  // peers may not include a node whose addition is not committed yet. So also block everyone in
-  // `members`, which comes from the Raft log.
+  // This node becomes the only member, so it must block all others. The file's list of peers can
+  // miss a node that was just being added. So also go through `members`, which comes from the Raft
+  // log.
   for (const Member& member : members) {
     const bool is_other = member.id != self.id && member.directory_id != 0;
     if (is_other) content.add_left_behind(member.directory_id);
@@ -361,8 +361,8 @@ bool NodeFile::has_left(uint64_t directory_id) const {
 // durable, the function also updates the copy in memory. Returns an error message, or an empty
 // string on success.
 std::string NodeFile::save(const net::NodeFile& content) {
-  // Wait for the background write of begin_storing_batches(), if there is one. Otherwise, its older
-  // content could overwrite the file that is written here.
+  // Wait for any background write to finish first. Otherwise, it could overwrite the new file with
+  // older content.
   std::string error = storing_.valid() ? storing_.get() : std::string();
   if (error.empty()) error = write_node_file(directory_, content);
   if (error.empty()) content_ = content;

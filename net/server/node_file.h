@@ -64,8 +64,8 @@ class NodeFile {
   // REQUIRES: no peer has seen the old id, because a peer refuses a node whose directory id has
   // changed.
   void remove();
-  // Returns an empty string if this data directory belongs to the node `identity` and fits
-  // `voters`, the node ids from --peers. Otherwise, returns an error message.
+  // Checks that this data directory belongs to the node `identity`, and that `voters` (from
+  // --peers) matches the stored voters. Returns an error message, or an empty string on success.
   std::string check(const Identity& identity, const std::vector<uint64_t>& voters) const;
   // Returns the identity of the node that owns the data directory. It consists of the node's
   // cluster, group and id, and the directory's id.
@@ -97,9 +97,9 @@ class NodeFile {
   // Returns the highest number recorded so far. If the log on disk ends before this batch, it has
   // lost entries.
   uint64_t batch() const { return content_.batch(); }
-  // Updates the count of this node's log writes to `batch`. When the count first rises above 0, it
-  // is saved to disk immediately, so that the node would notice losing its whole log. Later counts
-  // are saved by store_batches(). Returns an error message, or an empty string on success.
+  // Notes that this node has written `batch` batches to its log. Only the first nonzero count is
+  // saved to disk immediately, as evidence that a log exists. Returns an error message, or an empty
+  // string.
   std::string see_batch(uint64_t batch);
   // Nodes help each other to detect lost log entries. For example, a peer tells us "I have made 100
   // log writes", and we store that here. When it reconnects, we remind it of the 100. If its log
@@ -108,45 +108,40 @@ class NodeFile {
     uint64_t number = 0;  // 0: no number is known
     std::string proof;    // the peer's signature, which shows that the number is not made up
   };
-  // Each peer regularly tells this node how many times it has written to its log. Returns the
-  // latest count from the peer whose data directory has the id `directory_id`, or a count of 0 if
-  // there is none.
+  // Peers regularly report how far their logs have grown. Returns the latest report from the peer
+  // whose data directory has the id `directory_id`, or an empty report if there is none.
   PeerBatch peer_batch(uint64_t directory_id) const;
-  // Remembers `batch`, a peer's newest report on the number of writes to its log. `directory_id` is
-  // the id of that peer's data directory. Does nothing if no known peer has this id.
+  // Peers regularly report the number of the last batch that they wrote to their log. This function
+  // remembers such a report for the peer with this `directory_id`. It ignores unknown peers.
   void see_peer_batch(uint64_t directory_id, const PeerBatch& batch);
-  // Saves to disk how many writes (batches) each node's log has, as far as this node knows. These
-  // counts later reveal if this node or a peer has lost entries. Returns an empty string on
-  // success, and otherwise an error message.
+  // Saves how far each node's log has grown. If a log is later shorter than that, it has lost
+  // entries. Returns an error message, or an empty string on success.
   std::string store_batches();
   // Like store_batches(), but writes in the background, so that a slow disk does not block the
   // node. Skips the write if the previous one is unfinished. A failed write is reported by the next
   // call.
   std::string begin_storing_batches();
 
-  // Signs `batch`, this node's count of log writes, and returns the signature. Peers later send the
-  // count back, so that this node can check whether it has lost entries. The signature proves that
-  // they did not make the count up.
+  // Peers remember how far this node's log has grown. A malicious peer could invent a higher
+  // number, to make the log look damaged. So this node signs each number that it reports, and this
+  // function returns the signature.
   // REQUIRES: exists()
   std::string prove_batch(uint64_t batch) const;
-  // Checks that a count of log writes, which a peer has sent back to us, really came from this
-  // node. Returns true if `proof` is our own signature for the count `batch`. If this node had no
-  // signing key when it started, any plausible count is accepted.
+  // Verifies a signature made by prove_batch(). Right after an upgrade from a release without
+  // signatures, it only checks that `batch` is not impossibly large.
   // REQUIRES: exists()
   bool is_proven(uint64_t batch, std::string_view proof) const;
 
-  // Returns the id that the data directory of `peer` is expected to have, or 0 if it is not known.
-  // This node learns the id when it first meets the peer, or from a committed list of members.
+  // Every data directory has a random id, which changes if the disk is wiped. Returns the id that
+  // this node remembers for `peer`, or 0 if there is none.
   uint64_t peer_directory_id(NodeId peer) const;
   // Returns true if this node was added to a group that already existed.
   bool was_added() const { return content_.voters().empty(); }
-  // Returns true if this node was started with --join and still waits to become a voter. It waits
-  // until store_members() has saved a list of members in which this node is a voter.
+  // Returns true if this node was started with --join and is not yet a voter, according to the
+  // saved member list.
   bool waits() const;
-  // Returns true if this node may accept a connection from `peer`, whose data directory has the id
-  // `directory_id`. An unexpected id normally means that the peer has lost its data.
-  // `peer_was_added` is true if the peer joined the group later. For the exact rules, see
-  // accepts_directory() in core/raft/members.h.
+  // Returns true if `peer` may connect. A peer with an unexpected `directory_id` has probably lost
+  // its data, and is normally refused. See accepts_directory() in core/raft/members.h.
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
   // Saves the id of a peer's data directory when we first meet the peer. A different id later shows
   // that the peer has lost its data. Does nothing for a peer that joined the group later
@@ -158,8 +153,8 @@ class NodeFile {
   // all former members. `members` is the old list of members, from the Raft log. Used by `tallyctl
   // unsafe-recover`. Returns an empty string on success, and otherwise an error message.
   std::string leave_others(const Member& self, const std::vector<Member>& members);
-  // Returns true if `tallyctl unsafe-recover` has removed the node with this data directory from
-  // the group (see leave_others()).
+  // Returns true if the node with this data directory was removed from the group by `tallyctl
+  // unsafe-recover`.
   bool has_left(uint64_t directory_id) const;
 
  private:
@@ -168,13 +163,11 @@ class NodeFile {
   const net::NodeFile::Peer* find_peer(NodeId peer) const;
 
   std::string directory_;
-  // The content of the file, kept in memory. Most changes are saved to disk at once. The exception
-  // is the counts of how often this node and its peers have written to their logs. These counts
-  // change all the time, so they are saved only periodically.
+  // The in-memory copy of the file. It can be newer than the file on disk, because frequently
+  // changing counters are saved only from time to time.
   net::NodeFile content_;
-  // The secret key with which this node signs its count of log writes, so that peers cannot forge
-  // the count. Set only if the loaded file, from an older release, had no key. Saved together with
-  // the counts.
+  // A newly generated signing key, for upgrading an old file that has no key yet. Empty if the
+  // loaded file already had a key.
   std::string new_key_;
   std::future<std::string> storing_;  // the result of the last begin_storing_batches()
 };

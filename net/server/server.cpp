@@ -155,8 +155,8 @@ std::string Server::start() {
   return error;
 }
 
-// Loads the TLS certificates, if there are any. Returns an error message if other computers could
-// connect without TLS, unless the option --insecure allows this.
+// Makes sure that other computers can connect only with TLS, unless --insecure is set. Loads the
+// certificates, and returns an error message on failure.
 std::string Server::secure_ports() {
   if (!options_.tls.empty()) {
     credentials_ = std::make_unique<TlsCredentials>(options_.tls, options_.cluster, options_.id);
@@ -316,9 +316,8 @@ std::string Server::start_nodes() {
 
 // ---- One iteration of the event loop ----
 
-// Runs one iteration of the event loop. Returns false if this thread must stop running the loop.
-// That happens if a Raft group has failed, or if this thread was stuck in a slow disk sync and
-// another thread now runs the loop (see sync()).
+// Runs one iteration of the event loop. Returns false if a Raft group has failed, or if another
+// thread has taken over the loop.
 bool Server::turn() {
   Loop& loop = attended();
   const bool hears_clients = &loop == &clients_loop_;
@@ -349,13 +348,12 @@ Time Server::deaf_until() const {
   return until;
 }
 
-// Returns the event loop to run now: normally `clients_loop_`, which watches everything. While
-// reading from clients is paused, returns `loop_`, which leaves out their sockets.
+// Returns the event loop to run now: `loop_` (no client sockets) while reading from clients is
+// paused, and otherwise `clients_loop_` (all sockets).
 Loop& Server::attended() { return monotonic_now() < deaf_until() ? loop_ : clients_loop_; }
 
-// Starts the disk syncs that the Raft groups have asked for. A sync may block this thread. If it
-// blocks for too long, a second thread continues the event loop in its place. This function then
-// returns false, and the caller must leave the loop.
+// Starts the pending disk syncs, which may block. Returns true if this thread still runs the event
+// loop afterwards, and false if another thread has taken over.
 bool Server::sync() {
   // Several Raft groups may have a disk sync waiting, but this thread can execute only one at a
   // time. So keep one sync (any will do) for this thread, and pass the others to worker threads.

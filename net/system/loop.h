@@ -60,14 +60,12 @@ class Loop final : private Watcher {
   // does this.
   bool has_ready() const;
 
-  // Nests the loop `inner` in this loop. turn() on this loop then handles the file descriptors of
-  // both loops. turn() on `inner` still handles only those of `inner`. `inner` must outlive this
-  // loop.
+  // Adds `inner` to this loop, so that this loop handles the events of both. `inner` must outlive
+  // this loop.
   void nest(Loop& inner) { watch(inner.epoll_, EPOLLIN, inner); }
 
  private:
-  // If this loop is nested in an outer loop (see nest()), the outer loop calls this function. It
-  // handles the inner loop's ready file descriptors without waiting.
+  // Called by the outer loop when this nested loop has events. Handles them without waiting.
   void on_ready(uint32_t /*events*/) override { turn(Time::min()); }
 
   int epoll_ = -1;

@@ -22,9 +22,8 @@ namespace tally {
 
 class LoopThreads {
  public:
-  // One thread runs the event loop, and a second thread stands by. The second thread takes over
-  // only if the first is stuck in a blocking call, after a delay between `patience` and
-  // 2 * `patience`.
+  // If the event loop is stuck in a blocking call, a second thread takes over the loop after one to
+  // two times `patience`.
   explicit LoopThreads(Duration patience) : patience_(patience) {}
 
   // Runs the event loop: calls `turn` repeatedly until it returns false. run() starts a second

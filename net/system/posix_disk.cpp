@@ -353,8 +353,8 @@ void PosixDisk::finish(Call& call, DiskStatus status, bool tell) {
   bool more = false;
   {
     const std::lock_guard lock(mutex_);
-    // Operations on the same file must report their results in order. The next one may start as
-    // soon as `done` is set, so queue this result and set `done` under the same lock.
+    // Queue the result and mark the call as done under one lock. Otherwise, a later operation on
+    // the same file could report its result first.
     done_.push_back({call.token, status});
     call.done = true;
     while (!calls_.empty() && calls_.front().done) calls_.pop_front();

@@ -95,7 +95,7 @@ class PosixDisk final : public Disk, private Watcher {
   // Returns true if a sync is being held back (see hold_syncs()). Start it with release_sync() to
   // use a worker thread, or with sync_here() to use the current thread.
   bool has_held_sync() const { return held_ != nullptr; }
-  // Lets a worker thread execute the held-back sync (see hold_syncs()).
+  // Starts the pending disk sync on a worker thread.
   // REQUIRES: has_held_sync().
   void release_sync();
   // Runs the pending disk sync on the calling thread instead of a worker thread. The next deliver()
@@ -103,13 +103,13 @@ class PosixDisk final : public Disk, private Watcher {
   // Returns false if the sync took so long that another thread has taken over the event loop.
   // REQUIRES: called on the event loop's thread; has_held_sync() and threads.may_block() are true.
   bool sync_here(LoopThreads& threads);
-  // Returns true if a disk operation has completed on the event loop's own thread, and has not been
-  // reported yet. Such an operation does not wake the loop, so the caller must call deliver().
+  // Some disk operations run directly on the event loop's thread, so nothing wakes the loop when
+  // they complete. Returns true if such a result is waiting. Call deliver() to report it.
   bool has_news() const { return has_news_; }
 
-  // The number of operations whose completion was not reported yet.
+  // How many disk operations have been requested, but not yet reported as complete.
   size_t unfinished_count() const { return unfinished_count_; }
-  // The number of operations whose completion was reported since the start.
+  // How many times the callback on_disk_done() has been called since this object was created.
   uint64_t delivered_count() const { return delivered_count_; }
   // The number of syncs since the start: those of files, and those of the directory.
   uint64_t sync_count() const { return sync_count_; }

@@ -35,8 +35,8 @@ class ClientNetworkOwner {
   //   pause between attempts.
   // - `maybe_arrived`: true if the node may have executed some of the pending requests.
   virtual void on_node_broken(NodeId node, const std::string& why, bool maybe_arrived) = 0;
-  // Called when a node sends a NetMessage, such as its status or its answer to an administrator's
-  // command (see net/tcp/frame.h). Not called for the answer to the handshake.
+  // Override this to receive a node's answers to status requests and administrator commands. By
+  // default, they are ignored.
   virtual void on_node_message(NodeId from, const net::NetMessage& message) {
     static_cast<void>(from), static_cast<void>(message);
   }

@@ -38,14 +38,14 @@ ClientSlots::Room ClientSlots::find_room(Origin origin) const {
   const size_t own_count = own == holders_.end() ? 0 : own->second.connections.size();
   if (per_origin_max_ > 0 && own_count >= per_origin_max_) return {};
   if (count_ < count_max_) return {.found = true, .displaced = {}};
-  // There is no room, so try to take a connection from the IP address that has the most.
+  // The connection limit is reached. Find the IP address with the most connections, so that we can
+  // close one of them.
   const auto most =
       std::max_element(holders_.begin(), holders_.end(), [](const auto& a, const auto& b) {
         return a.second.connections.size() < b.second.connections.size();
       });
-  // Take a connection from the IP address with the most connections only if it has at least two
-  // more than the new client's address. Otherwise, two addresses with 5 and 4 connections could
-  // keep taking one from each other.
+  // Close another client's connection only if that makes the shares more even. Going from 6 and 4
+  // connections to 5 and 5 does; going from 5 and 4 to 4 and 5 does not.
   if (most == holders_.end() || most->second.connections.size() < own_count + 2) return {};
   // To make room, evict a connection of the IP address that has the most. Choose the connection
   // that has been silent the longest.

@@ -14,8 +14,8 @@
 
 namespace tally {
 
-// Returns the IP address of the client on `fd` (for IPv6, only its first half). Returns 0 if `fd`
-// is not a connected TCP socket.
+// Identifies the client on socket `fd` by its IPv4 address or its IPv6 /64 prefix. Returns 0 if
+// `fd` is not a connected TCP socket.
 Origin origin_of(int fd);
 
 class ClientSlots {
@@ -46,10 +46,8 @@ class ClientSlots {
       : count_max_(count_max), per_origin_max_(per_origin_max) {}
 
   Room find_room(Origin origin) const;
-  // Counts `connection` (a connection id) towards the limit on client connections, and stores its
-  // entry in `slot`.
-  // REQUIRES: find_room(origin) has found room. If it chose another connection to evict, the caller
-  // has already called leave() for that connection.
+  // Adds a connection from the IP address `origin`, and sets `slot` to a handle for it.
+  // REQUIRES: the caller has made room as find_room() told it to.
   void enter(uint64_t connection, Origin origin, Slot& slot);
   // Records that the connection was active just now.
   void touch(const Slot& slot);
@@ -63,8 +61,8 @@ class ClientSlots {
   const size_t count_max_;
   const size_t per_origin_max_;
   size_t count_ = 0;
-  // The open connections of each client IP address, indexed by Origin::value(). Addresses without
-  // connections have no entry.
+  // Maps each client IP address to its open connections. An address is removed when its last
+  // connection closes.
   std::unordered_map<uint64_t, Holder> holders_;
 };
 

@@ -337,8 +337,8 @@ bool Connection::flush() {
     want(EPOLLIN);
     return true;
   }
-  // Removing the sent bytes moves all the others, which is too slow to do after every send. Wait
-  // until half of the buffer is sent, so that each byte moves at most once on average.
+  // Erasing from the front of the buffer moves all remaining bytes, which is slow. So erase the
+  // sent bytes only once they fill half of the buffer.
   if (out_begin_ > out_.size() / 2) {
     out_.erase(0, out_begin_);
     out_begin_ = 0;
@@ -396,9 +396,8 @@ void Connection::read_some() {
   const ssize_t received = stream_.receive(fd_, most, rest);
   const bool ended = received == 0 || (received < 0 && errno != EINTR && errno != EAGAIN);
   if (ended) return break_off(stream_.why_ended(received, "recv"));
-  // If the TLS handshake has just finished, report that the connection is established. It is safe
-  // to return without looking at `rest`: it is empty, because the other side sends no data until it
-  // gets our first message.
+  // The connection is established once the TLS handshake ends. There is no received data to process
+  // yet, because we always send the first message.
   if (!connected_ && !stream_.is_shaking_hands()) return on_established();
   if (rest.empty()) return;
   const bool in_place = in_.empty();

@@ -122,8 +122,8 @@ class Connection final : private Watcher {
   // Returns the address of the other side, such as "127.0.0.1:41234".
   // REQUIRES: is_open().
   std::string address() const;
-  // Returns the IP address of the other side. For IPv6, returns only its network part. The node
-  // uses the result for limits such as the number of connections per address.
+  // Returns the other side's IP address (for IPv6, only the network prefix). Used to enforce limits
+  // per address.
   // REQUIRES: the connection was established.
   Origin origin() const { return origin_; }
 
@@ -201,9 +201,8 @@ std::string parse_address(const std::string& address, std::string& host, std::st
 // name is looked up.
 int connect_to(const std::string& address, std::string& error);
 
-// Returns true if other computers cannot reach a server at `address`. This holds for loopback
-// addresses such as 127.0.0.1, and also for addresses that are invalid or cannot be resolved. May
-// block for seconds while it looks up a host name.
+// Returns true if `address` is a loopback address such as 127.0.0.1, or cannot be resolved. May
+// block for seconds on a DNS lookup.
 bool is_loopback(const std::string& address);
 // Returns a non-blocking socket that listens on `address`. On failure, returns -1 and sets `error`.
 int listen_on(const std::string& address, std::string& error);

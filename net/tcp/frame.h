@@ -1,8 +1,6 @@
-// Net frames carry the messages that are not part of Raft, such as the handshake, status requests
-// and administrator commands (net/tcp/net.proto). net/README.md describes the format.
-//
-// Raft messages and client requests travel on the same connections, but in another kind of frame
-// (core/wire/codec.h).
+// The wire format for messages outside of Raft, such as handshakes, status requests and
+// administrator commands. See net/README.md for details.
+// Raft messages and client requests use core/wire/codec.h instead.
 #pragma once
 
 #include <cstddef>

@@ -26,11 +26,11 @@ class FrontEnd {
   // The event loop sleeps while nothing happens. This function returns the time by which the loop
   // must wake up and run the node again, for example because a client's request times out.
   virtual Time deadline() const = 0;
-  // Passes the clients' requests to the node. Also handles this front end's timeouts that have
-  // expired by `now`.
+  // Passes the waiting client requests to the node, and checks for timeouts. `now` is the current
+  // time.
   virtual void submit(Time now) = 0;
-  // Processes the answers that the node has given since the last call, and sends the replies to the
-  // clients. Returns how many connections had something to send.
+  // Sends the node's new answers to the clients. Returns the number of connections that had
+  // something to send.
   virtual size_t reply(Time now) = 0;
 };
 

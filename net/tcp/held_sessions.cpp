@@ -15,7 +15,8 @@ constexpr size_t kSlack = 1024;
 std::string HeldSessions::ask(Origin origin, Time now) {
   Holder& holder = holders_[origin.value()];
   const auto is_full = [&] { return holder.sessions.size() + holder.asking_count >= count_max_; };
-  // If the address is at its limit, check whether some of its sessions have expired.
+  // If this client's IP address has used up its allowed sessions, remove the expired ones before
+  // refusing the request.
   if (is_full() && now >= holder.count_at) {
     forget_ended(holder);
     holder.count_at = now + kCountInterval;

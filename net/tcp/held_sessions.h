@@ -60,8 +60,8 @@ class HeldSessions {
   const IsOpen is_open_;
   std::unordered_map<uint64_t, Holder> holders_;  // the key is the client's IP address
   size_t session_count_ = 0;  // the number of sessions in all elements of holders_
-  // The value of session_count_ above which all expired sessions are removed, to free their memory.
-  // After each removal, this threshold is set to about twice the number of remaining sessions.
+  // The number of sessions that triggers the next cleanup of expired sessions. Cleanups are slow,
+  // so they run only when the number has roughly doubled.
   size_t session_count_next_ = 0;
   uint64_t refused_count_ = 0;
 };

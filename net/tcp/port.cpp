@@ -31,9 +31,8 @@ constexpr size_t kClientReadBytesMin = size_t{4} << 10;
 // The node normally sends queued answers at the end of an iteration of the event loop. It may send
 // them earlier once this many bytes (about 20 answers) are queued for one client.
 constexpr size_t kEarlyBytes = size_t{2} << 10;
-// The maximum number of open connections from one peer. Above this limit, the oldest one is closed.
-// A peer uses only two connections, so the others have probably failed without this node noticing
-// it.
+// The maximum number of connections from one peer. It keeps dead connections from piling up: above
+// the limit, the oldest is closed.
 constexpr size_t kConnectionsPerMemberMax = 8;
 // When memory is short, the node disconnects clients that have left more than this many bytes of
 // answers unread. Memory is short if the unread answers of all clients together exceed
@@ -75,8 +74,8 @@ Time Port::deadline() const {
 }
 
 void Port::prefer(const Connection& connection) {
-  // Let future TLS handshakes from this peer's IP address go ahead of those from clients. Do so
-  // only if the peer has proven its identity with TLS.
+  // Give this peer's IP address priority in future TLS handshakes, so that a flood of clients
+  // cannot delay it. Trust only peers that were authenticated by TLS.
   if (connection.stream().has_tls()) config_.credentials->add_node_origin(connection.origin());
 }
 
@@ -111,8 +110,8 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
   Inbound* inbound = find_inbound(envelope.to.value());
   if (inbound == nullptr || !inbound->connection->is_open()) return;
   if (!inbound->dirty && !dirty_.empty()) {
-    // Answers to the same client usually come in a row. This is the first answer for another
-    // client, so the previous client will probably get no more for now.
+    // We are moving on to a new client. Answers usually come grouped by client, so the previous
+    // client's answers are probably complete and can be sent.
     const auto previous = inbound_.find(dirty_.back());
     // `previous` is the client that the node was answering before this one. If many answers are
     // queued for it, send them now, so that it can process them while the node answers other
@@ -172,8 +171,8 @@ void Port::drop_doomed() {
   doomed_.clear();
 }
 
-// Disconnects a client if too many unread answers have piled up in its queue. A lower limit applies
-// while the queues of all clients together use too much memory.
+// Protects the node's memory from a client that does not read its answers: counts the queued bytes,
+// and disconnects the client if there are too many.
 void Port::account(Inbound& inbound) {
   const size_t left = inbound.connection->queued_bytes();
   left_bytes_ += left - inbound.left_bytes;
@@ -292,12 +291,13 @@ void Port::accept(int fd) {
   if (!has_room_for_stranger(now)) listener_.pause(kRoomRetry);
 }
 
-// Returns true if the node can accept one more connection. The number of connections that have not
-// completed their handshake is limited.
+// A "stranger" is a connection that has not completed its handshake. The node allows only a limited
+// number of them. Returns true if it can accept one more.
 bool Port::has_room_for_stranger(Time now) const {
   if (strangers_.size() < kStrangersMin + slots_.free_count()) return true;
-  // Too many connections have not completed their handshake, so a new one must replace the oldest.
-  // That is allowed only once the oldest has had kStrangerTimeMin to send its handshake.
+  // Too many connections are still in their handshake. We could close the oldest to make room, but
+  // it deserves a fair chance first. So check whether it has been open for at least
+  // kStrangerTimeMin.
   return now >= inbound_.at(*strangers_.begin()).greet_by - kHandshakeTimeout + kStrangerTimeMin;
 }
 
@@ -385,9 +385,8 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
   const NodeId peer(hello.node_id());
   Verdict verdict{net::REFUSAL_CERTIFICATE, certificate_error(stream, hello)};
   if (verdict.error.empty()) verdict = judge(hello);
-  // Tell the Raft group whether this node accepted or refused the peer, but only if the handshake
-  // names our cluster and one of our groups. Otherwise, refusing node 2 of another cluster would
-  // look like a problem with our own node 2.
+  // Tell the Raft group whether we accepted this peer. Ignore nodes of other clusters, because
+  // their ids could be mistaken for those of our own peers.
   if (peer != kNoNode && hello.cluster_id() == cluster_id_ && users_.contains(group_id)) {
     users_.at(group_id)->on_judged(peer, verdict);
   }
@@ -405,8 +404,9 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
       .was_added = hello.was_added(),
       .permission = stream.has_tls() ? stream.identity()->permission : Permission::kAdminister};
   if (peer == kNoNode && !find_slot(inbound)) {
-    // The node has no room for another client, but an administrator must still get through. So mark
-    // the connection: it may send one more message, in case that is an administrator's command.
+    // The node already has too many clients. But an administrator must still be able to send a
+    // command. So keep the connection open until its next message shows whether it is such a
+    // command.
     inbound.without_slot = true;
     // The node has too many clients, and serves only administrators now. This client has said that
     // it wants to send ordinary requests, and it is waiting for our reply. So refuse it right away.
@@ -427,7 +427,7 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
   }
 }
 
-// Tells the sender of a handshake that this node has accepted it for the Raft group `group_id`.
+// Replies to a handshake, telling the other side that it is accepted for the Raft group `group_id`.
 void Port::greet(Inbound& inbound, uint64_t group_id) {
   net::NetMessage message;
   *message.mutable_hello_reply() = users_.at(group_id)->greeting(inbound.senders.at(group_id));
@@ -444,12 +444,12 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
-  // A peer sends one handshake for each Raft group that shares this connection. This node has
-  // refused one of them, but may still accept a later one. If it accepts none in time, on_time()
-  // closes the connection.
+  // The peer sends one handshake for each of its Raft groups. If we have refused all of them so
+  // far, we may still accept the next one. If we accept none in time, on_time() closes the
+  // connection.
   const bool may_get_more = !inbound.greeted && ++inbound.refused_count < kGroupsMax;
-  // Keep the connection open if another Raft group is using it, or if another group's handshake may
-  // still arrive. Otherwise, close it after sending the refusal.
+  // Several Raft groups can share one connection. We have refused the handshake of one group, but
+  // the others may still need the connection. Close it only if they do not.
   if (inbound.is_shared && (!inbound.senders.empty() || may_get_more)) return;
   inbound.last_words = true;
   inbound.connection->stop_reading();
@@ -528,9 +528,9 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   slots_.touch(inbound.slot);
   const auto found = inbound.senders.find(group_id);
   const bool is_accepted = found != inbound.senders.end();
-  // The message is for a Raft group that does not accept this peer. Drop it, but keep the
-  // connection open, because other groups share it. The peer may simply not know yet that it is no
-  // longer accepted.
+  // A Raft group can stop accepting a peer while the peer's messages are still on their way.
+  // Closing the connection would also cut off the other groups that share it. So just drop the
+  // message.
   if (!is_accepted && inbound.greeted && inbound.is_shared) return;
   const bool request = std::holds_alternative<ClientRequest>(envelope.message);
   const bool fits =

@@ -64,8 +64,8 @@ struct PortCounts {
   uint64_t peer_writes = 0;    // writes to the sockets of peers; one write can carry many messages
 };
 
-// The interface through which one Raft group receives messages and events from the class Port. A
-// Port manages the TCP connections of the process, and several groups can share it.
+// A Raft group implements this interface to receive messages and connection events from Port, the
+// class that manages the process's TCP connections.
 class PortUser {
  public:
   // Says which of the two connections to a peer is meant. kControl carries small messages such as
@@ -161,14 +161,14 @@ class Port final : private ConnectionOwner {
   // deadline() returns, or soon after.
   void on_time(Time now);
   Time deadline() const;
-  // Sends all queued messages. Must be called once in every iteration of the event loop. Returns
-  // how many incoming connections had messages queued.
+  // The event loop must call this once per iteration to send all queued messages. Returns how many
+  // connections had answers to send, for example 3 if three clients were answered.
   size_t flush();
 
-  // Returns a connection to the peer that `route` describes, for use by the Raft group `group_id`.
-  // Opens a new connection if there is none to share. Sets `error` if that fails immediately.
-  // The returned reference is valid until the group calls leave(). The group must call leave() even
-  // after an error.
+  // Opens a connection to a peer for the Raft group `group_id`, or shares an existing one.
+  // - Sets `error` if connecting fails immediately.
+  // - The group must call leave() later, even after an error.
+  // - The returned reference is valid until leave().
   Outbound& join(uint64_t group_id, const PortUser::Route& route, std::string& error);
   // Says that the Raft group `group_id` no longer needs the connection `outbound`. Several groups
   // can share a connection, so it is closed only when none of them needs it.

@@ -219,8 +219,8 @@ MemberList Transport::members_outside_log(const MemberList& in_log) const {
   // with the copy of the member list that it keeps outside the log.
   MemberList list = node_file_.members();
   const Identity& self = config_.identity;
-  // While this node is still joining the group, its log is incomplete and may list only former
-  // members. So also accept the nodes in --peers.
+  // If this node is still waiting to join, the member list in its log may be outdated. So also
+  // accept the nodes in --peers.
   if (node_file_.waits() && waits_to_join(in_log.members, self.node_id, self.directory_id)) {
     list.index = std::max(list.index, in_log.index + 1);  // older lists would be ignored
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});
@@ -249,8 +249,8 @@ void Transport::update_peers() {
   }
 }
 
-// Records which group members the node `from` reports in its HelloReply or LogProgress message.
-// Then updates this node's list of peers.
+// Called when node `from` tells us who it thinks the group's members are. Remembers that list, and
+// disconnects peers that have left or moved.
 template <class NetMessage>
 void Transport::hear_of_members(NodeId from, const NetMessage& message) {
   MemberList list{.index = LogIndex(message.members_index()), .members = {}};
@@ -303,9 +303,8 @@ Transport::Peer* Transport::find_peer(NodeId id) {
 // unexpected id suggests that the peer has lost its disk, and with it its votes. `was_added` is
 // true if the peer is not an original member.
 bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
-  // The peer may have been added while this node was down, so also look in the member lists that
-  // other nodes have sent. These lists could be forged, so they can only make this node accept a
-  // peer, never refuse one (see core/raft/member_lists.h).
+  // Also accept a peer that other nodes list as a member, because it may have been added while we
+  // were down (see core/raft/member_lists.h).
   return node_file_.accepts(peer, directory_id, was_added) || lists_.contains(peer, directory_id);
 }
 
@@ -422,9 +421,8 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
 
 // Returns the time at which this node gives up its current attempt to connect to `peer`.
 Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
-  // Do not time out if the peer has accepted a handshake from any Raft group that shares this
-  // connection. The connection clearly works, and our own handshake may just be queued behind large
-  // messages.
+  // Several Raft groups share this connection. If the peer has accepted any of them, the connection
+  // works, so do not time out. Our group's handshake may just be waiting behind large messages.
   if (link.ready || link.outbound->greeted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
     // This node learns some of the peer's addresses from other nodes. A malicious node could send a
@@ -460,8 +458,8 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   const uint64_t bits = draw(port_.config().seed, peer.id.value());
   const Duration offset(
       static_cast<int64_t>(scale(bits, static_cast<uint64_t>(kRetryMax.count()))));
-  // Retry only at fixed times that are `interval` apart. All Raft groups in this process then retry
-  // at the same moment, and can share one attempt.
+  // Round the retry time up to a multiple of `interval`, so that all Raft groups in this process
+  // retry together and share one connection attempt.
   link.retry_at = next_multiple(now_ + offset, interval) - offset;
   // If a connection breaks, try again immediately, to find out whether the peer is still there.
   if (was_ready) link.retry_at = now_;
@@ -535,9 +533,8 @@ void Transport::on_outbound_broken(Outbound& outbound, const std::string& why) {
   const TlsTrouble trouble = outbound.connection->tls_trouble();
   link.plain_next = port_.config().allows_plain && trouble != TlsTrouble::kNone;
   if (trouble != TlsTrouble::kNone) link.certificate_failed = trouble == TlsTrouble::kCertificate;
-  // `asked` means that the peer may have received our Hello, and stored this node's identity from
-  // it. Clear the flag if a TLS certificate was rejected, because the Hello then never reached the
-  // peer.
+  // If a certificate was rejected, the peer never read our handshake. So treat the handshake as
+  // never sent: the peer cannot have learned our directory id.
   if (trouble == TlsTrouble::kCertificate) link.asked = false;
   fail_link(peer, link, why);
 }
@@ -546,8 +543,9 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   const uint64_t known = node_file_.peer_directory_id(peer.id);
   if (reply.refusal() != net::REFUSAL_NONE) {
     net::Refusal refusal = reply.refusal();
-    // REFUSAL_LEFT_BEHIND shuts this node down, so an attacker might fake it. Believe it only if
-    // the reply contains the peer's directory id, which outsiders should not know.
+    // REFUSAL_LEFT_BEHIND means that the group has continued without this node, which must then
+    // shut down. An attacker could fake such a reply. So believe it only if it contains the peer's
+    // directory id, a random number that outsiders should not know.
     if (refusal == net::REFUSAL_LEFT_BEHIND && (known == 0 || reply.directory_id() != known)) {
       refusal = net::REFUSAL_UNKNOWN_NODE;
     }
@@ -556,8 +554,8 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     const std::string error = fmt::format("node {} at {} refuses: {}", peer.id.value(),
                                           link.address, refusal_text(hello_to(peer), refusal));
     fail_link(peer, link, error);
-    // Report the refused handshake only if the peer is in this node's own list of members. The
-    // report may shut this node down, and outsiders must not be able to cause that.
+    // on_refused() may shut this node down. Only members of the group may cause that, so do not
+    // call it for other peers.
     if (peer.is_member) owner_.on_refused(refusal, error);
     return;
   }
@@ -662,8 +660,8 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   if (config_.sessions == nullptr || origin == Origin(0)) return {};
   std::string error = config_.sessions->ask(origin, monotonic_now());
   if (error.empty()) {
-    // Give the request a unique sender id, by which end_session() will recognise the answer. The
-    // request id would not do, because two clients may use the same one.
+    // Send the request from a new, unique endpoint, so that we can recognise its answer later.
+    // Request ids are not unique across clients.
     const Endpoint endpoint = port_.new_endpoint();
     openings_[endpoint.value()] = {envelope.from, origin};
     envelope.from = endpoint;
@@ -678,12 +676,13 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
 // is needed because begin_session() gave the request a temporary sender id. Other answers are left
 // unchanged.
 void Transport::end_session(Envelope& answer) {
-  // Check whether this is the answer to a request to open a session. If so, its recipient is listed
-  // in `openings_`.
+  // `openings_` holds the unanswered requests to open a session. Check whether `answer` belongs to
+  // one of them.
   const auto opening = openings_.find(answer.to.value());
   const auto* response = std::get_if<ClientResponse>(&answer.message);
   if (opening == openings_.end() || response == nullptr) return;
-  // A session that was opened counts towards the limit for the client's IP address.
+  // Each IP address may have only a limited number of sessions. If this request has opened one,
+  // count it.
   const bool opened = response->outcome == Outcome::kOk;
   config_.sessions->answer(opening->second.origin, opened ? response->index : LogIndex(0));
   answer.to = opening->second.client;
@@ -730,8 +729,8 @@ Transport::Verdict Transport::judge(const net::Hello& hello) {
                         "same --peers",
                         hello.node_id())};
   }
-  // Refuse a peer with an unexpected data directory: it may have lost its disk and forgotten its
-  // votes. accepts_directory() in core/raft/members.h has the exact rules.
+  // A peer that has lost its disk comes back with a new directory id. It has forgotten its votes,
+  // and could vote twice in one term. So refuse it (the exact rules are in core/raft/members.h).
   if (!accepts(id, hello.directory_id(), hello.was_added())) {
     return {net::REFUSAL_OTHER_DIRECTORY,
             fmt::format(
@@ -798,9 +797,9 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
 }
 
 void Transport::on_frame(const Sender& sender, Envelope& envelope) {
-  // Ignore votes and acknowledgements from a newly added node until it appears in our member list.
-  // It may have replaced a lost node with the same id, and Raft must not mistake the new, empty
-  // node for the old one (see core/raft/replaced.h).
+  // Suppose that node 3 was replaced by a new, empty node 3, but our member list still has the old
+  // one. The new node lacks the old one's log, so its answers must not count towards a quorum (see
+  // core/raft/replaced.h).
   const bool is_void = counts_for_quorum(envelope.message) &&
                        !lists_.is_listed(sender.peer, sender.directory_id, sender.was_added);
   if (is_void) return;
@@ -872,8 +871,9 @@ void Transport::add_status(net::Status& status) const {
     out.set_address(addresses_of(peer).front());
     out.set_connected(peer.lanes[kControl].ready && peer.lanes[kBulk].ready);
     out.set_error(peer.error);
-    // If the peer is not connected, report why this node refused its last handshake. If the peer is
-    // connected, leave that out, because the refused handshake must have come from an impostor.
+    // Anyone can try to connect under this peer's id, and be refused. If the real peer is
+    // connected, reporting that refusal would be misleading. So report it only while the peer is
+    // not connected.
     if (!out.connected()) out.set_refused_because(peer.refused_because);
     out.set_dropped_messages(peer.dropped_count);
     for (const Link& link : peer.lanes) {

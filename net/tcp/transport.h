@@ -54,7 +54,8 @@ struct PeerAddress {
 // Checks the list of the nodes in a group: all ids and addresses must be valid and different from
 // each other. Returns an empty string if there is no error, and otherwise an error message.
 std::string members_error(const std::vector<PeerAddress>& members);
-// Gives each member without an address the address that `nodes` lists for the same id.
+// Fills in the missing addresses in `members` by looking up each member's id in `nodes`. Existing
+// addresses are not changed.
 void fill_in_addresses(std::vector<Member>& members, const std::vector<PeerAddress>& nodes);
 // Checks the name of a cluster or group. It must be valid UTF-8 with 1 to 255 bytes. Returns an
 // empty string if there is no error, and otherwise an error message. The message begins with
@@ -159,9 +160,8 @@ class Transport final : public Network, private PortUser {
   // Returns true if this node has tried to connect to every peer, and each attempt has succeeded or
   // failed.
   bool has_tried_all() const;
-  // Returns how many peers have refused this node's last handshake for a lasting reason, such as a
-  // wrong cluster name. A refusal because the peer has too many connections is temporary, and is
-  // not counted.
+  // Returns how many peers refuse to talk to this node, for example because of a wrong cluster
+  // name. Peers that are merely busy do not count.
   size_t refusing_count() const;
   // Returns true if a peer may already know the random id that identifies this node's data
   // directory. In that case, keep the id. If it changed, the peer would conclude that this node's
@@ -185,12 +185,12 @@ class Transport final : public Network, private PortUser {
     Outbound* outbound = nullptr;  // null: the group is neither connected nor connecting
     bool was_refused = false;      // at the last attempt, no process listened at the address
     std::string address;           // the address of the last attempt to connect
-    // True if this node has sent its handshake and has no answer yet. The peer may have accepted
-    // the handshake even if no answer ever arrives, so may_be_known() must check this flag.
+    // This node has sent its handshake, but has no answer yet. The peer may still have read the
+    // handshake, so we must assume that it knows this node's directory id.
     bool asked = false;
     bool ready = false;  // the peer has accepted the handshake
-    // True if TLS has just failed and the next attempt to connect will be made without TLS. Always
-    // false if this node requires TLS.
+    // If true, the next connection attempt falls back to plain TCP. Set after a TLS failure, but
+    // only if this node allows connections without TLS.
     bool plain_next = false;
     // True if the last attempt to connect with TLS has failed because one side does not accept the
     // certificate of the other.
@@ -203,8 +203,8 @@ class Transport final : public Network, private PortUser {
     // False if this slot is free for reuse, because its peer was removed. We mark the slot instead
     // of erasing it, because a caller may still hold a reference to it.
     bool is_known = false;
-    // True if the peer is in this node's own list of members. If only other nodes list the peer,
-    // this node still talks to it, but trusts it less.
+    // True if our own member list contains the peer. False if we talk to it only because another
+    // node says that it is a member.
     bool is_member = false;
     Link lanes[kLaneCount];
     bool tried = false;    // an attempt to connect has succeeded or failed
@@ -264,15 +264,14 @@ class Transport final : public Network, private PortUser {
   Port& port_;
   const TransportConfig config_;
   const GroupId group_;
-  // The ids of the voters given in --peers, sorted. This node refuses a peer that has a different
-  // list, unless either list is empty. Once the group's members change, this list is cleared to
-  // turn the check off, because nodes learn of the change at different times.
+  // The sorted node ids from --peers. We refuse peers that were started with different ids. Empty
+  // after a membership change, which turns this check off.
   std::vector<uint64_t> voters_;
   NodeFile& node_file_;
   TransportOwner& owner_;
   Time now_;  // the time when the clock was last read
 
-  // The members of the group, as this node and its peers know them.
+  // This node's own list of the group's members, plus the lists that other nodes have sent it.
   MemberLists lists_;
   // The peers with which this node talks. This is a deque and not a vector, so that the existing
   // elements do not move in memory when a peer is added.

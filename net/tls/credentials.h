@@ -97,9 +97,8 @@ class TlsCredentials {
   const NodeId self_;
   Context context_;                   // null: load() was not successful yet
   std::vector<Origin> node_origins_;  // the IP addresses of other nodes, newest last
-  // The time spent on TLS handshakes in this iteration of the event loop: [0] for unknown IP
-  // addresses, and [1] for the addresses of other nodes. The two are limited separately (see
-  // begin_turn()).
+  // The time spent on TLS handshakes in this iteration of the event loop: [1] for other nodes, [0]
+  // for everybody else. Each has its own limit.
   std::array<Duration, 2> handshake_times_{};
   std::optional<Time> last_plain_at_;
 };

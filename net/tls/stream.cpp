@@ -33,8 +33,7 @@ constexpr uint64_t kKeyBytesMax = uint64_t{32} << 30;
 // Every TLS connection begins with this byte, but no Tally frame and no Redis command does. So the
 // first byte shows whether a client uses TLS.
 constexpr char kHandshakeByte = 0x16;
-// The TLS alerts with which the other side reports that it rejects this program's certificate, or
-// that this program has not sent one (RFC 8446, section 6.2).
+// The TLS alert codes that mean "your certificate is rejected or missing" (RFC 8446, section 6.2).
 constexpr std::array kCertificateAlerts = {42, 43, 44, 45, 46, 48, 49, 116};
 
 }  // namespace

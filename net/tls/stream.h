@@ -14,8 +14,8 @@
 
 namespace tally {
 
-// Says why a TLS connection could not be set up. A connection counts as set up once it has received
-// data, so later failures are not reported here.
+// The reason why connecting with TLS has failed. It is kNone if the connection worked at first, and
+// broke only after data had arrived.
 enum class TlsTrouble : uint8_t {
   kNone,  // no failure, no TLS, or data was received before the failure
   // The TLS handshake was not completed, perhaps because the other side does not support TLS.
@@ -32,11 +32,9 @@ class Stream {
   Stream(Stream&& other) noexcept;
   Stream& operator=(Stream&& other) noexcept;
 
-  // Allows the other side of an incoming connection to use TLS.
-  // - `credentials` must outlive the stream.
-  // - `origin` is the IP address of the other side.
-  // - `needs_certificate`: if the other side uses TLS, it must present a certificate.
-  // REQUIRES: nothing was received yet.
+  // Makes this incoming connection accept TLS as well as unencrypted data. `origin` is the remote
+  // IP address. Pass `needs_certificate` = false to allow TLS without a client certificate.
+  // REQUIRES: nothing was received yet, and `credentials` outlives the stream.
   void accept_tls(TlsCredentials& credentials, Origin origin, bool needs_certificate = true) {
     credentials_ = &credentials;
     origin_ = origin;
@@ -51,8 +49,8 @@ class Stream {
   // Returns true during a TLS handshake. Meanwhile, the caller must call receive() whenever the
   // socket is readable, and must not send anything.
   bool is_shaking_hands() const;
-  // Returns the owner of the other side's certificate, or null if the other side has no
-  // certificate.
+  // During the TLS handshake, the other side can prove its identity with a certificate. This
+  // function returns that identity, or null if there was no certificate.
   // REQUIRES: has_tls() and not is_shaking_hands().
   const TlsIdentity* identity() const;
   // Returns the URIs in the other side's certificate as text for error messages.
@@ -87,8 +85,8 @@ class Stream {
 
   ssize_t receive_first(int fd, std::string_view& bytes);
 
-  // The credentials from accept_tls(), for as long as a TLS handshake may still need them. Null
-  // once the handshake is complete, or once it is clear that the other side does not use TLS.
+  // The credentials for the TLS handshake of an incoming connection. Null once the handshake is
+  // done, or if the other side does not use TLS.
   TlsCredentials* credentials_ = nullptr;
   Origin origin_;  // set by accept_tls()
   bool needs_certificate_ = true;

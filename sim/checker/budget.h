@@ -90,13 +90,13 @@ class Budget {
   // states was spent". The text is meant to be part of a longer message.
   std::string what_ran_out() const;
 
-  // Records that the checker has found a valid order for `op_count` of the history's operations so
-  // far. This number is only used to report progress.
+  // Records that the checker has finished `op_count` operations so far. This is used only for
+  // progress reports.
   void settled(uint64_t op_count) { settled_count_ = std::max(settled_count_, op_count); }
   uint64_t reported_op_count() const { return reported_op_count_; }
 
  private:
-  // Progress is reported each time that the search has visited about this many more states.
+  // How often the checker reports its progress: roughly once every 1024 search states.
   static constexpr uint64_t kReportStates = 1024;
 
   void report();
@@ -109,8 +109,8 @@ class Budget {
   // search steps.
   bool out_of_memory_ = false;
   uint64_t settled_count_ = 0;
-  // The values of spent_count_ (search steps) and settled_count_ (operations checked) at the last
-  // progress report. The next report contains only the increase since then.
+  // Each progress report contains only the work done since the previous one. So remember the totals
+  // reported so far: search steps in `reported_count_`, and operations in `reported_op_count_`.
   uint64_t reported_count_ = 0;
   uint64_t reported_op_count_ = 0;
 };

@@ -17,9 +17,8 @@ namespace {
 
 using checker::Answer;
 
-// The checker's verdict on one counter. If the verdict is kOk, `linearization` is the proof: an
-// order of the operations that explains all answers. Otherwise, `why` explains the verdict to
-// people.
+// The checker judges each counter separately, and stores the result here. If `answer` is kOk,
+// `linearization` holds a valid order of the operations. Otherwise, `why` says what the problem is.
 struct Part {
   Answer answer = Answer::kOk;
   checker::Explanation why;
@@ -92,8 +91,8 @@ class Judge {
     return part.answer != Answer::kViolation;
   }
 
-  // Call this after checking a counter. It reports all remaining operations on that counter as
-  // done, so that the progress display ends at exactly 100%.
+  // Progress is reported only now and then, so some operations are still unreported when the check
+  // of a counter ends. This function reports them, so that the display ends at exactly 100%.
   void report_rest(size_t counter, const checker::Budget& budget) const {
     if (!options_.on_progress) return;
     const uint64_t op_count = grouping_.starts[counter + 1] - grouping_.starts[counter];
@@ -157,8 +156,8 @@ class Judge {
   const CheckOptions& options_;
   const ForEach& for_each_;
   checker::Grouping grouping_;
-  // Judging a counter writes only to that counter's element, so several threads can judge different
-  // counters at the same time.
+  // Several threads may check different counters at the same time. Each thread writes only the
+  // result for its own counter, so no lock is needed.
   std::vector<Part> parts_;  // one for each counter
   CheckResult result_;
 };

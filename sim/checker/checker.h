@@ -61,13 +61,11 @@ struct CheckResult {
   // kFailed are not included: they certainly had no effect, and their answers say nothing about the
   // counter.
   uint64_t op_count = 0;
-  // If an operation got no answer, it may or may not have taken effect. This is the number of such
-  // operations that the checker counted as executed, and so included in `linearization`. Always 0
+  // The number of operations that got no answer, but that the checker assumes took effect. Always 0
   // unless the verdict is kOk.
   uint64_t unknown_used_count = 0;
-  // The number of unanswered increments that the checker did not need to explain the history. A
-  // high number can hide bugs, because the checker can blame a wrong value on one of these
-  // increments.
+  // The number of unanswered increments whose effect no client has seen. If there are many, the
+  // check is weak, because a wrong counter value could pass as their effect.
   uint64_t unknown_unspent_count = 0;
   uint64_t states_visited = 0;  // the number of search steps for all counters together
   // Explains why the verdict is not kOk. The text names the counter, the operations involved, and
@@ -77,14 +75,13 @@ struct CheckResult {
   // an impossible value. Each operation is given by its index in the history (the list of all
   // recorded operations).
   std::vector<size_t> culprits;
-  // True if the operations in `culprits` are enough to prove the violation, as when two increments
-  // by 1 both returned 5. The proof then needs no other answer, and holds whether or not the other
-  // increments took effect. False if these operations only show where the violation was noticed.
+  // True if the operations in `culprits` prove the violation on their own. False if they only show
+  // where the checker noticed it.
   bool culprits_contradict = false;
-  // The operations that took effect, as indexes into the history. Executing them in this order
-  // gives every answer that the clients got, which proves the verdict kOk. Empty for other
-  // verdicts. The list has all operations on the history's first counter, then all on its second
-  // counter, and so on.
+  // The proof of a kOk verdict: replaying these operations in this order reproduces every answer.
+  // Empty for other verdicts.
+  // - Each element is an index into the history.
+  // - All operations on the first counter come first, then those on the second, and so on.
   std::vector<uint32_t> linearization;
 };
 
@@ -112,16 +109,14 @@ void for_each_in_order(size_t count, const Task& task);
 CheckResult check_history(const History& history, const CheckOptions& options,
                           const ForEach& for_each = for_each_in_order);
 
-// Returns an empty string if the history is well-formed. Otherwise, describes the first malformed
-// operation. For example, a client's operations must not overlap or share a sequence number.
+// Checks that `history` is well-formed, for example that one client's operations do not overlap.
+// Returns the first error, or an empty string if there is none.
 std::string validate_history(const History& history);
 
-// Replays the operations of `history` in the order given by `linearization`, and checks that each
-// one produces the answer that its client received. Returns an empty string if so, and otherwise an
-// error message. Takes O(n) time. CheckResult::linearization describes the format of the order.
-//
-// check_history() uses this function to verify its own result before it returns kOk. An error then
-// means a bug in the checker, and causes a failed CHECK.
+// The checker itself could have a bug. So before check_history() returns kOk, it calls this
+// function to replay the operations in the order that it found (CheckResult::linearization), in
+// O(n) time. Returns an empty string if all answers match the history, and otherwise an error
+// message.
 std::string verify_linearization(const History& history, const CheckOptions& options,
                                  const std::vector<uint32_t>& linearization);
 

@@ -55,8 +55,8 @@ class ContradictionFinder {
   }
 
  private:
-  // Returns true if the answers to the operations in `kept` are enough to prove that the history is
-  // not linearizable.
+  // Returns true if it can prove that the operations in `kept` contradict each other, such as two
+  // increments by 1 that both returned 5.
   // REQUIRES: `kept` is sorted.
   bool contradict(const std::vector<uint32_t>& kept) {
     if (kept.empty() || states_left_ == 0) return false;
@@ -119,9 +119,8 @@ class ContradictionFinder {
       weaker_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // Only the operations in `kept` keep their answers. We cannot simply drop the remaining
-    // successful increments, because correct counter values would then look wrong. So add them as
-    // if they had timed out, which means that they may or may not have taken effect.
+    // Now copy the increments outside `kept`, marked as "may or may not have happened". We cannot
+    // omit them: a read that returned 5 would look wrong without the increments that led to 5.
     for (const Completed& op : ops_.completed) {
       // `ret_max` is the time by which all the operations that we are checking had returned. An
       // increment that was invoked after that time cannot have changed their results, so leave it

@@ -72,9 +72,9 @@ std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
   std::vector<uint64_t> deltas;
   constexpr size_t kFew = 16;
   for (const PoolOp& op : pool) {
-    // Skip this delta if it is already in `deltas`, so that there is less to sort later. To keep
-    // this test fast, search only the first kFew elements. There are rarely more distinct deltas
-    // than that.
+    // Most increments share a few deltas, so skip a delta that we already have. Searching a long
+    // list would be slow, so look only at the first kFew entries. Any duplicates that slip through
+    // are removed after sorting.
     const size_t known = std::min(deltas.size(), kFew);
     if (std::find(deltas.begin(), deltas.begin() + static_cast<ptrdiff_t>(known), op.delta) ==
         deltas.begin() + static_cast<ptrdiff_t>(known)) {
@@ -111,9 +111,8 @@ class ChainFiller {
         if (!expand(node, s)) return Answer::kUndecided;
       }
       if (by_height_.empty()) return Answer::kViolation;
-      // Continue the search from every counter value (height) that is still possible. For example,
-      // if we only know that the counter reached at least 7, it may be at 7 or at 10. Only later
-      // operations can show which is right.
+      // Several counter values may still be possible, and only later operations can show which is
+      // right. So continue the search from all of them.
       frontier_.clear();
       for (const auto& [height, nodes] : by_height_) {
         if (!budget_.make_room(frontier_, nodes.size())) return Answer::kUndecided;
@@ -198,9 +197,9 @@ class ChainFiller {
     return true;
   }
 
-  // Looks for unanswered increments that raise the counter from `from` by exactly `amount`, and
-  // tries to add them to the search tree as a child of `node`. Finding none is not an error: the
-  // function returns false only if the search has run out of steps or memory.
+  // Tests the guess that timed-out increments raised the counter from `from` to `from + amount`. A
+  // useful guess is stored as a child of `node`. Returns true even if the guess is wrong, and false
+  // if the work or memory limit is reached.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
     if (!budget_.spend() || !budget_.make_room(used_, levels_.size()) ||
         !budget_.make_room(nodes_, 1)) {
@@ -212,8 +211,8 @@ class ChainFiller {
     uint64_t rest = amount;
     // Pick the largest increments first: for 12, prefer 10 + 1 + 1 to twelve increments by 1.
     for (size_t k = levels_.size(); k-- > 0 && rest > 0;) {
-      // Count the increments with this delta that are still available. An increment can take effect
-      // only once, so subtract the ones that `candidate` has already used.
+      // Take as many unused increments of this size as fit into `rest`. For example, if `rest` is
+      // 25, take at most two increments by 10.
       const uint64_t left = levels_[k].released_count - used_by(candidate)[k];
       const uint64_t taken = std::min(left, rest / levels_[k].delta);
       used_by(candidate)[k] += static_cast<uint32_t>(taken);
@@ -222,8 +221,8 @@ class ChainFiller {
     const uint64_t height = from + amount;
     uint64_t comparison_count = 0;
     bool kept = false;
-    // If the increments add up to `amount`, store the new solution, unless keep() finds it
-    // redundant.
+    // If `rest` is 0, the chosen increments raise the counter exactly to `height`. We may already
+    // know other ways to get there. Keep the new way only if none of them is at least as good.
     if (rest == 0) {
       const auto [place, fresh] = by_height_.try_emplace(height);
       if (fresh && !budget_.hold(kHeightBytes)) return false;
@@ -238,17 +237,14 @@ class ChainFiller {
     return budget_.spend(comparison_count / kComparisonsPerState);
   }
 
-  // There can be several ways to reach the same counter value. One increment by 10 is better than
-  // ten increments by 1, because the small ones stay available for later. `others` lists the best
-  // ways found so far, as indexes into nodes_. If none is as good as `candidate`, adds `candidate`
-  // to the list and returns true.
+  // Adds the solution `candidate` to `others` and returns true, unless `others` already has one
+  // that is at least as good. Removes any worse solutions.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
-      // It is safe to return in the middle of the loop, because nothing has been removed from the
-      // list yet. Any solution that `candidate` beats is also beaten by `other`, so it was already
-      // discarded before this call.
+      // Reject `candidate` if `other` is at least as good. In that case, the loop has not changed
+      // the list, so returning early is safe.
       if (leaves_finer(other, candidate)) return false;
       // Remove the solutions that are worse than `candidate`.
       if (!leaves_finer(candidate, other)) others[kept++] = other;
@@ -276,8 +272,9 @@ class ChainFiller {
     return true;
   }
 
-  // Writes the final result into `filling`: the unanswered increments that took effect, in order.
-  // The function finds them by following the `parent` links from nodes_[node] back to the root.
+  // The search has found a solution, which ends at `node` in the search tree. This function follows
+  // the path from the root to that node. It writes the increments chosen along the way into
+  // `filling`, in order.
   void collect(uint32_t node, Filling& filling) {
     std::vector<uint32_t> path;
     for (uint32_t n = node; n != 0; n = nodes_[n].parent) path.push_back(n);
@@ -293,9 +290,8 @@ class ChainFiller {
       }
       filling.ends[nodes_[path[i]].stage] = static_cast<uint32_t>(filling.ops.size());
     }
-    // filling.ends holds a running total of the increments used, with one entry per step (stage) of
-    // the search. The entries for skipped steps are still 0. Fill them in with the previous total:
-    // for example, {2, 0, 3} becomes {2, 2, 3}.
+    // `ends` is a running total, but the entries that the search skipped are still 0. Copy the
+    // previous total into them: {2, 0, 3} becomes {2, 2, 3}.
     for (size_t s = 1; s < stages_.size(); ++s) {
       filling.ends[s] = std::max(filling.ends[s], filling.ends[s - 1]);
     }
@@ -307,16 +303,14 @@ class ChainFiller {
   std::vector<Level> levels_;
   size_t released_ = 0;
   std::vector<Node> nodes_;  // element 0 is the starting point, which uses no increments
-  // A table, stored row by row, with one row for each node of the search tree and one column for
-  // each delta. If the deltas are 1 and 10, the row {3, 2} means that the node assumes that three
-  // increments by 1 and two increments by 10 took effect.
+  // Counts how many increments of each size each search node has used. This is a flattened table,
+  // with one row per node and one column per size.
   std::vector<uint32_t> used_;
-  // An increment that got no answer may or may not have taken effect, so the search follows several
-  // possibilities at once. These are the possibilities that still fit the counter values seen so
-  // far. The next step of the search extends each of them. Each element is an index into nodes_.
+  // The leaves of the search tree that are still worth exploring, as indexes into nodes_. The next
+  // step of the search continues from each of them.
   std::vector<uint32_t> frontier_;
-  // The new partial solutions that will replace those in frontier_, grouped by the counter value
-  // that they reach. Each solution is an index into nodes_.
+  // The results of the current search step, grouped by counter value. For example, by_height_[8]
+  // lists the search nodes in which the counter has reached 8.
   std::map<uint64_t, std::vector<uint32_t>> by_height_;
 };
 

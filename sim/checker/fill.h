@@ -31,14 +31,12 @@
 
 namespace tally::sim::checker {
 
-// A change in the counter's value that must have come from increments that got no answer. For
-// example, if one read returns 5 and the next successful operation reads 8, such increments must
-// have added 3. The values `from`, `low` and `high` are encoded so that they are unsigned and
-// always rise: 2^63 is added, and for a counter that only falls, all bits are then inverted.
+// A requirement such as "the counter must rise from 5 to 8 by time 100". The checker looks for
+// unanswered increments that can meet it. Counter values are converted to unsigned numbers, as
+// described in monotone.cpp.
 struct Stage {
-  // The value that the counter starts from. For example, if one read returned 5 and the next
-  // returned 8, this is the 5. Before the first successful operation, it is the counter's initial
-  // value.
+  // The last known value of the counter: the result of the previous successful operation, or the
+  // initial value if there was none.
   uint64_t from;
   // The counter must reach a value between `low` and `high`, both inclusive. The two are equal if
   // the exact value is known, for example because a read returned it.
@@ -65,23 +63,21 @@ struct PoolOp {
   uint32_t index;  // position in the history
 };
 
-// The result of fill_chain() and fill_any(): the unanswered increments that explain the jumps in
-// the counter's value.
+// If a client gets no answer to an increment, the increment may or may not have taken effect. The
+// checker works out which of these increments did. This struct holds the result.
 struct Filling {
   // The increments whose clients got no answer, but which took effect according to the checker.
   // They are listed in the order in which they took effect. Each element is the position of an
   // increment in the history.
   std::vector<uint32_t> ops;
-  // Divides `ops` into one group for each jump of the counter, by giving the end of each group. For
-  // example, {2, 3} means that ops[0] and ops[1] caused the first jump, and ops[2] the second.
+  // ends[i] is the index in `ops` just past the last increment that belongs to stage i.
   std::vector<uint32_t> ends;
 };
 
 // Says where fill_chain() or fill_any() failed.
 struct FillFailure {
-  // The index of the stage (a value that the counter must reach) at which the search failed. If the
-  // search returned kViolation, no choice of increments satisfies all stages up to and including
-  // this one. If it returned kUndecided, it hit its limit on work or memory here.
+  // How far the search got, as an index into its `stages` argument. For example, 2 means that it
+  // found increments for the first two stages, but not for the third.
   uint32_t stage = 0;
 };
 
@@ -103,14 +99,13 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// Works out which of the unanswered increments in `pool` took effect. They must satisfy all
-// `stages`, which are requirements such as "the counter rises from 5 to 8 by time 100". Returns kOk
-// and sets `filling`, or returns kViolation or kUndecided and sets `failure`. Slower than
-// fill_chain(), but works for any deltas.
+// `stages` lists rises of the counter, such as from 5 to 8. `pool` lists the unanswered increments
+// that could have caused them. This function finds out which increments did. It returns kOk and
+// sets `filling`, or returns kViolation or kUndecided and sets `failure`.
 // REQUIRES:
-// - Each stage requires one exact value (Stage::is_exact()).
-// - The deadlines of the stages (Stage::limit) never decrease.
-// - `pool` is sorted by invocation time, then by position in the history.
+// - Each stage has low == high.
+// - The stages are sorted by `limit`.
+// - `pool` is sorted by `invoke`, then by `index`.
 Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                 Filling& filling, FillFailure& failure);
 

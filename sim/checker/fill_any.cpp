@@ -38,21 +38,18 @@
 namespace tally::sim::checker {
 namespace {
 
-// Limits the work of some_subset_fits(), which tests whether some increments add up to a given
-// amount. The test is skipped if it would have to process more than this many 64-bit words, which
-// takes about a tenth of a second.
+// The most work that one call of some_subset_fits() may do, measured in 64-bit words processed.
+// This keeps the call to about a tenth of a second.
 constexpr uint64_t kSubsetWorkMax = 200'000'000;
 // The maximum number of dead ends that the search remembers. A dead end is a situation from which
 // the search had to backtrack. Remembering it saves exploring it a second time, but costs memory.
 constexpr size_t kDeadEndCountMax = 1'000'000;
-// The checker may visit only a limited number of search states. Other work is converted into
-// states, so that it counts towards the same limit. Looking at 1024 classes costs as much as one
-// state, where a class is a group of increments with the same delta.
+// The checker gives up after it has visited a certain number of search states. Scanning the list of
+// deltas takes time as well. So every 1024 deltas scanned count as one more state.
 constexpr uint64_t kClassesPerState = 1024;
 
-// All increments that have the same delta and whose outcome is unknown. If five increments by 1
-// timed out and the counter rose by 2, any two of them could be the cause. The checker always picks
-// the oldest, so it only has to count how many it has picked.
+// A group of unanswered increments that all add the same amount, `delta`. They are interchangeable,
+// so the checker simply uses them oldest first.
 struct Class {
   uint64_t delta;
   std::vector<uint32_t> indexes;  // positions in the history, sorted by invocation
@@ -70,13 +67,11 @@ struct Pass {
   // The maximum number of unanswered increments that the search may combine to explain one jump in
   // the counter's value. With a maximum of 2, a jump by 12 can be 10 + 2, but not 10 + 1 + 1.
   size_t size_max;
-  // The maximum number of combinations of increments that the search tries for each rise of the
-  // counter. For example, a rise by 4 could be 3 + 1 or 2 + 2, which are two combinations.
+  // The search tries at most this many ways to split an amount into increments. For example, 3 + 1
+  // and 2 + 2 are two ways for 4.
   size_t choice_max;
-  // Limits how far back the search looks for increments to add up. With a value of 64, it takes
-  // deltas only from the 64 newest increments, except for the last term of a sum, which may be
-  // older. This saves time and is usually enough, because most increments take effect soon after
-  // they are invoked.
+  // To save time, the search concentrates on this many of the most recent increments. Older ones
+  // rarely matter, because most increments take effect quickly.
   size_t recent_max;
   // How many times the search may backtrack in this pass. If that is not enough, the search starts
   // over with the next pass, which has higher limits.
@@ -95,9 +90,8 @@ struct Part {
   uint32_t cls;
   uint32_t count;
 };
-// A combination of increments that adds up to a required amount. For 12, this could be one
-// increment by 10 and two increments by 1. The largest delta comes first. The two increments by 1
-// may be stored as one Part with a count of 2, or as two Parts.
+// One way to split an amount into increments, largest first. For example, 12 can be split into 10 +
+// 1 + 1.
 using Choice = std::vector<Part>;
 
 // Suppose that the counter went from 5 to 17 without any successful increment. Increments that got
@@ -105,24 +99,21 @@ using Choice = std::vector<Part>;
 // alternatives and marks the one being tried. The backtracking search has one Frame on its stack
 // for each such rise.
 struct Frame {
-  // The ways in which unanswered increments could add up to the required amount, such as 10 + 2 and
-  // 6 + 6 for 12. If `tries_all` is set, there may be too many to store, so the vector holds only
-  // the current one.
+  // The combinations of increments to try. For example, if the counter rose by 12, these could be
+  // 10 + 2 and 6 + 6.
   std::vector<Choice> choices;
   // The index of the next element of `choices` to try. If `next` is above 0, the search is
   // currently trying choices[next - 1].
   size_t next = 0;
   size_t released_before = 0;  // how many increments the previous gap could use (see released_)
   uint64_t held_bytes = 0;
-  // True if the search tries all combinations of increments that add up to the required amount, and
-  // false if it tries only a few. There may be too many to store them all, so next_filling() then
-  // computes them one at a time.
+  // Normally, the search tries only a few combinations of increments, and lists them in advance. If
+  // this flag is set, it tries every combination, and generates them one at a time to save memory.
   bool tries_all = false;
 };
 
-// One entry in the list of available deltas, which is sorted from largest to smallest. Each entry
-// also summarises the rest of the list from that entry on, so that the search can quickly see when
-// those deltas cannot add up to the sum that it needs.
+// One row in a table of the unused increments, such as "three increments by 5 are left". The table
+// is sorted by delta, largest first.
 struct Suffix {
   uint32_t cls;
   uint64_t left;  // the number of unused increments in this class
@@ -217,9 +208,8 @@ class AnyFiller {
     return Answer::kOk;
   }
 
-  // Takes the backtracking search one level deeper, to the next unexplained change of the counter,
-  // such as from 5 to 8. Lists combinations of unanswered increments that could have caused it.
-  // Returns false if the checker has run out of steps or memory.
+  // Takes the search one level deeper: pushes a new frame and lists the choices to try there.
+  // Returns false if the checker runs out of steps or memory.
   bool enter(const Pass& pass) {
     const size_t stage = frames_.size();
     if (!budget_.hold(sizeof(Frame))) return false;
@@ -256,10 +246,11 @@ class AnyFiller {
     }
   }
 
-  // Takes one step of the backtracking search. Returns:
-  // - true if it has moved on to the next combination of increments at the current level.
-  // - false if no combination was left, so it has gone back one level.
-  // - nullopt if the checker has run out of steps or memory.
+  // The top frame of the search's stack lists the choices to try. This function undoes the current
+  // choice and applies the next one. Returns:
+  // - true if there was another choice.
+  // - false if there was none. The frame is then popped.
+  // - nullopt if the checker ran out of steps or memory.
   std::optional<bool> advance() {
     Frame& frame = frames_.back();
     if (frame.next > 0) take_back(frame.choices[frame.next - 1]);
@@ -297,8 +288,7 @@ class AnyFiller {
     dead_end_hashes_.insert({frames_.size() - 1, used_hash_});
   }
 
-  // Returns a hash for one increment. `c` is the index of the increment's delta in the list of
-  // distinct deltas, so increments with the same delta get the same hash.
+  // Returns a well-mixed 64-bit hash of `c`, which is an index into classes_.
   static uint64_t hash_of(uint32_t c) {
     const uint64_t bits = (uint64_t{c} + 1) * 0x9E3779B97F4A7C15U;
     return (bits ^ (bits >> 32)) * 0xD6E8FEB86659FD93U;
@@ -314,8 +304,8 @@ class AnyFiller {
     return counts;
   }
 
-  // Appends `choice`, a combination of increments, to the combinations that the search will try
-  // next. Returns false if there is not enough memory.
+  // Stores `choice` in the current frame, so that the search can try it later. Returns false if the
+  // checker has reached its memory limit.
   bool add_choice(const Choice& choice) {
     Frame& frame = frames_.back();
     const uint64_t bytes = 2 * sizeof(Choice) + choice.size() * sizeof(Part);
@@ -325,9 +315,8 @@ class AnyFiller {
     return true;
   }
 
-  // Finds ways to make the sum `amount` from increments that the search has not used yet, and
-  // stores them in the top frame of the search's stack. `pass` limits how thoroughly the function
-  // looks. Returns false if the checker runs out of steps or memory.
+  // Lists combinations of unused increments that add up to `amount`, for the search to try next.
+  // Returns false if the checker runs out of steps or memory.
   bool list_choices(const Pass& pass, uint64_t amount) {
     const size_t single = class_of(amount);
     if (single < classes_.size() && classes_[single].delta == amount &&
@@ -367,8 +356,8 @@ class AnyFiller {
     if (!budget_.spend(1 + list_suffixes(amount) / kClassesPerState)) return std::nullopt;
     // The part of `amount` that is still missing.
     uint64_t rest = choice.empty() ? amount : 0;
-    // The index of the next delta to try adding to the sum. The available deltas are listed from
-    // largest to smallest, so 0 is the largest.
+    // The current position in the list of increment sizes. The list is sorted largest first, so the
+    // loop below starts with the largest.
     size_t at = 0;
     bool back = !choice.empty();
     // Collect increments, largest first, until they add up to `amount`.
@@ -387,12 +376,11 @@ class AnyFiller {
       choice.push_back({suffix.cls, static_cast<uint32_t>(count)});
       rest -= count * suffix.delta;
     }
-    // `choice` may have grown, so count its size against the memory limit.
+    // The loop above may have made the vector `choice` larger. Its memory counts towards the
+    // checker's memory limit.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
-    // Make sure that the frame has reserved at least `bytes` of the checker's memory budget. This
-    // ignores the frame's fixed overhead: with 100 bytes of overhead and 300 bytes of data, we
-    // reserve 300 instead of 400. The estimate is too low by at most a factor of 2, which is good
-    // enough.
+    // If more bytes are needed than are reserved, charge the difference to the memory budget. This
+    // ignores a small fixed overhead, which is acceptable.
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
       frame.held_bytes = bytes;
@@ -450,13 +438,13 @@ class AnyFiller {
     return end;
   }
 
-  // Fills candidates_ with the deltas from which a sum of `amount` can be built, largest first.
-  // Returns an upper limit for the number of increments in the sum, or 0 if there are no
-  // candidates.
+  // The search wants to split `amount` into smaller increments, such as 12 into 10 + 2. This
+  // function stores the sizes worth trying in candidates_, largest first. It returns the maximum
+  // number of terms in such a sum, or 0 if there are no candidates.
   uint64_t list_candidates(const Pass& pass, uint64_t amount) {
     candidates_.clear();
-    // If there are too many increments to choose from, save time by trying only the deltas of the
-    // most recently invoked ones.
+    // Trying all increments would take too long if there are many, so consider only the latest
+    // `recent_max` of them.
     if (released_ > pass.recent_max) {
       left_out_ = true;
       for (size_t i = released_ - pass.recent_max; i < released_; ++i) {
@@ -475,10 +463,9 @@ class AnyFiller {
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
-    // Return the maximum number of increments in one sum. To save time, the search builds each sum
-    // from a shortlist of left_count increments. Only the final increment of a sum may come from
-    // outside the shortlist, hence the + 1. If the shortlist is empty, the search cannot even start
-    // a sum.
+    // Return how many increments can be combined at most. The candidates provide `left_count`
+    // increments. Add 1, because the last increment of a combination does not have to be a
+    // candidate.
     return kept == 0 ? 0 : left_count + 1;
   }
 
@@ -493,9 +480,8 @@ class AnyFiller {
   bool extend(const Pass& pass, size_t size, uint64_t amount, size_t begin) {
     if (!budget_.spend()) return false;
     if (size == 1) {
-      // This is the last increment of the sum, so its delta must be exactly `amount`. That takes
-      // just one lookup, so we can afford to consider all available increments here, and not only
-      // the recent ones.
+      // We need one last increment, and it must add exactly `amount`. There is no need to try the
+      // candidates one by one. A single lookup shows whether such an increment exists.
       const size_t c = class_of(amount);
       if (c < classes_.size() && c <= choice_.back().cls && classes_[c].delta == amount &&
           classes_[c].left() > taken_of(c)) {
@@ -530,17 +516,16 @@ class AnyFiller {
     return true;
   }
 
-  // Returns how often the unfinished sum in choice_ already uses one particular delta. For example,
-  // if choice_ is 5 + 5 + 2, and `c` is the index of the delta 5, the result is 2.
+  // Counts how often the delta with index `c` occurs in choice_. For example, the delta 5 occurs
+  // twice in 5 + 5 + 2.
   uint32_t taken_of(size_t c) const {
     return static_cast<uint32_t>(std::count_if(choice_.begin(), choice_.end(),
                                                [&](const Part& part) { return part.cls == c; }));
   }
 
-  // A quick way to prove that a history is wrong. Suppose that the counter rose by 3 without a
-  // successful increment, but all increments with an unknown outcome add 2. No subset of them adds
-  // up to 3, so this function returns false. It returns true if a subset fits, or if finding out
-  // would take too long.
+  // The counter rose by a known amount, and some of the unanswered increments must add up to it. If
+  // no subset does, the history is wrong, and this function returns false. If the test would take
+  // too long, it returns true.
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
     // For each delta, count the increments that were invoked before the counter had to reach its
@@ -608,38 +593,38 @@ class AnyFiller {
   const std::vector<PoolOp>& pool_;
   Budget& budget_;
   std::vector<Class> classes_;  // sorted by delta
-  // The search may currently use only this many increments from the start of pool_, which is sorted
-  // by invocation time. The others were invoked too late to have caused the counter value that the
-  // search is trying to explain.
+  // If a read returned at time 100, only increments invoked by then can have affected its result.
+  // This is the number of increments that were invoked early enough for the current step. They are
+  // at the front of pool_.
   size_t released_ = 0;
-  // The stack of the backtracking search. It has one frame for each jump in the counter's value
-  // that the search has reached, with the current jump on top.
+  // The stack of the backtracking search. Each frame handles one rise of the counter, such as from
+  // 5 to 8.
   std::vector<Frame> frames_;
-  // The states in which the search has already failed, so that it does not explore them again. A
-  // state consists of the search's depth, and how many increments of each size it had used.
+  // The search can reach the same state by different paths. If it failed there once, it would fail
+  // again, so this set remembers the failed states. A state is the search depth plus the result of
+  // used_counts().
   std::set<std::pair<size_t, std::vector<uint32_t>>> dead_ends_;
   // Hashes of the states in which the search has already failed. Comparing full states is slow, so
   // the search checks this set first, and compares the full state only if the hash matches.
   std::set<std::pair<size_t, uint64_t>> dead_end_hashes_;
   // The memory that dead_ends_ and dead_end_hashes_ take, in bytes.
   uint64_t dead_end_bytes_ = 0;
-  // A hash of the increments that the search has picked so far. It lets the search check quickly
-  // whether it has already failed with the same increments. It is the sum of their individual
-  // hashes, so the order of picking does not matter.
+  // A hash of the increments picked so far, for looking up dead ends quickly. Picking 2 and then 5
+  // gives the same hash as picking 5 and then 2.
   uint64_t used_hash_ = 0;
-  // The increment sizes from which the search is trying to build the required sum. Each is stored
-  // as an index into the list of all sizes (classes_). Not used when the search is exhaustive.
+  // To save time, the early passes of the search try only some of the increment sizes. This vector
+  // lists those sizes, as indexes into classes_.
   std::vector<uint32_t> candidates_;
-  // The increments that the search can still use to build the required sum, grouped by size,
-  // largest first. Only the exhaustive search uses this list.
+  // If the quick attempts fail, the search tries every combination of the remaining increments.
+  // This vector lists those increments, grouped by size, largest first.
   std::vector<Suffix> suffixes_;
   // The combination of increments that extend() is building.
   Choice choice_;
   // The furthest point at which the search got stuck in its current attempt, as an index into
   // stages_. If the search fails, the error message describes this point.
   size_t worst_stage_ = 0;
-  // True if the search has skipped some combinations of increments in its current attempt, to save
-  // time. If this attempt finds no solution, there may still be one.
+  // True if the current pass has skipped some possibilities to save time. If so, finding no
+  // solution does not prove that none exists.
   bool left_out_ = false;
 };
 

@@ -312,23 +312,21 @@ class LaneWatch {
   void add(const Operation& operation) {
     const auto [found, fresh] = lanes_.try_emplace(operation.client);
     Lane& lane = found->second;
-    // A client runs one operation at a time, with increasing sequence numbers. So unless this is
-    // the client's first operation in the file, it should have a higher number than the previous
-    // one, and should not begin until that one has returned.
+    // The operation is out of order if it began before the same client's previous operation
+    // returned, or if its sequence number is not higher.
     if (!fresh && (!lane.return_ns || operation.invoke_ns < *lane.return_ns ||
                    operation.sequence <= lane.sequence)) {
       in_order_ = false;
     }
     lane = {operation.sequence, operation.return_ns};
   }
-  // Returns true if each client's operations were added in order and did not overlap. If not, the
-  // file may be valid but unsorted, so the caller must run the slower find_conflict().
+  // Returns true if the file lists each client's operations in order, without overlaps. False does
+  // not prove an error, because the file may just be unsorted.
   bool in_order() const { return in_order_; }
 
  private:
-  // The sequence number and the return time of a client's most recent operation. The client's next
-  // operation should have a higher number, and should not begin before this time. Otherwise,
-  // in_order_ becomes false.
+  // What we remember about each client: the sequence number of its latest operation, and when that
+  // operation returned (nullopt if it never did).
   struct Lane {
     uint64_t sequence = 0;
     std::optional<int64_t> return_ns;
@@ -399,8 +397,8 @@ std::string overlap_reason(const Operation& a, const Operation& b) {
       b.client, b.sequence, b.invoke_ns, a.sequence, *a.return_ns);
 }
 
-// Finds two operations of one client that were under way at the same time. If there are several
-// such conflicts, returns the one that somebody who reads the file from the top would see first.
+// Looks for two operations of the same client that overlap in time. If it finds several such pairs,
+// it returns the earliest in the file.
 Conflict find_overlap(const History& history) {
   const auto positions = sorted_positions(history, [](const Operation& op) {
     return std::tuple(op.client, op.invoke_ns,
@@ -410,7 +408,8 @@ Conflict find_overlap(const History& history) {
     return history[position].return_ns.value_or(std::numeric_limits<int64_t>::max());
   };
   Conflict found;
-  // Of the current client's operations visited so far, the one that returns last.
+  // The loop goes through each client's operations in the order in which they began. `longest`
+  // remembers the one that ends last so far, because the next operation must not begin before that.
   size_t longest = 0;
   for (const size_t position : positions) {
     const Operation& a = history[longest];
@@ -419,8 +418,8 @@ Conflict find_overlap(const History& history) {
       longest = position;
       continue;
     }
-    // Of this client's earlier operations, `a` returns last. So if `b` overlaps any of them, it
-    // also overlaps `a`.
+    // The client was busy until its operation `a` returned, or forever if `a` never returned. If
+    // its next operation `b` began before then, the two overlap.
     const bool overlap = !a.return_ns || b.invoke_ns < *a.return_ns;
     if (overlap && (found.reason.empty() || std::max(longest, position) < found.last())) {
       found = {longest, position, overlap_reason(a, b)};
@@ -430,8 +429,8 @@ Conflict find_overlap(const History& history) {
   return found;
 }
 
-// Finds two operations of one client that have the same sequence number, or that overlap in time.
-// If there are several such pairs, returns the pair whose second line comes earliest in the file.
+// Looks for two operations of one client that share a sequence number or overlap in time. If it
+// finds several conflicts, it returns the earliest in the file.
 Conflict find_conflict(const History& history) {
   const Conflict duplicate = find_duplicate(history);
   const Conflict overlap = find_overlap(history);

@@ -275,8 +275,8 @@ class Picture {
         escaped(label_of(op)));
   }
 
-  // Draws the line that connects the operations in the order in which they took effect. Returns the
-  // SVG code for the dots on the line, which the caller must draw later.
+  // Appends an SVG path that shows the order in which the operations took effect. Returns the SVG
+  // for the dots on that path, so that the caller can draw them last.
   std::string append_path() {
     if (steps_.empty()) return {};
     out_ += "<path class=\"path\" d=\"";

@@ -41,9 +41,9 @@ int64_t Axis::invoke_of(const Operation& op) const {
   return op.invoke_ns < min + clock_error_ ? min : op.invoke_ns - clock_error_;
 }
 
-// Returns the operation's return time plus clock_error_, because the recorded time may be too early
-// by this much. If the operation never returned, the result is invoke_of(op), so that the time axis
-// gets no extra point for the missing return.
+// Clocks are not exact, so an operation may have returned later than recorded. This function
+// returns the recorded time plus the maximum clock error. For an operation that never returned, it
+// returns invoke_of(op) as a harmless placeholder.
 int64_t Axis::return_of(const Operation& op) const {
   const int64_t max = std::numeric_limits<int64_t>::max();
   if (!op.return_ns) return invoke_of(op);
@@ -68,9 +68,8 @@ uint64_t Axis::median_distance() const {
 }
 
 void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
-  // ending[i] lists the operations that return at the i-th point of the time axis. Their bars end
-  // there, so this point must be drawn far enough to the right for their labels to fit into the
-  // bars.
+  // ending[i] lists the operations that return at the time places_[i]. The layout needs this to
+  // make each operation's bar wide enough for its label.
   std::vector<std::vector<size_t>> ending(places_.size());
   // The space to reserve at the right edge for the labels of operations that never returned.
   int64_t tail = 0;
@@ -95,11 +94,11 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
     for (const size_t index : ending[i]) {
       const int64_t needed = begin_of(history[index]) + label_width(history[index]);
       places_[i].end = std::max(places_[i].end, needed);
-      // The bar of an operation that took no time both begins and ends at places_[i]. Do not move
-      // `begin` to the right for such a bar, or no room would be left for its label.
+      // Skip operations that start and return at the same instant. Moving their start to the right
+      // would leave no room for their label.
       if (invoke_of(history[index]) != places_[i].time) {
-        // If another operation starts just when this one returns, its bar must begin after the end
-        // of this one's bar. Otherwise, the two operations would appear to overlap.
+        // If one operation returns at time 100 and another starts at time 100, their bars must not
+        // overlap. So move the start of the second bar to the right.
         places_[i].begin = std::max(places_[i].begin, needed);
       }
     }

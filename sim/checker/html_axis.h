@@ -17,18 +17,16 @@ class Axis {
  public:
   struct Place {
     int64_t time;
-    // Each operation is drawn as a bar. If an operation is invoked at `time`, its bar begins at
-    // this x-coordinate, in pixels.
+    // Where to draw the start of an operation that is invoked at `time`, in pixels from the left
+    // edge of the picture.
     int64_t begin;
-    // The x-coordinate, in pixels, of the right edge of the bars for all operations that return at
-    // this point in time. It is usually equal to `begin`, but lies further right if an operation
-    // that took no time needs room for its label.
+    // If an operation returns at `time`, its bar ends at this x-coordinate, in pixels.
     int64_t end;
   };
 
-  // Creates a time axis on which operations are drawn as bars. `shown` lists these operations, as
-  // indexes into `history`. The recorded times may be wrong by up to `clock_error` nanoseconds, so
-  // each bar is extended by this much on both sides.
+  // Creates the time axis for drawing some operations of `history`. `shown` holds their indexes.
+  // Their timestamps may be off by up to `clock_error` nanoseconds, so each operation is drawn that
+  // much longer at both ends.
   Axis(const History& history, const std::vector<size_t>& shown, int64_t clock_error);
 
   // Returns the x-coordinate at which the operation's bar begins, in pixels.
@@ -40,8 +38,8 @@ class Axis {
   }
   // Returns the x-coordinate of the latest moment at which the operation can have taken effect.
   int64_t effect_end_of(const Operation& op) const {
-    // An unanswered operation can take effect even after its client has stopped waiting, so use the
-    // right edge of the picture.
+    // If the outcome is unknown, for example after a timeout, the operation may still take effect
+    // later. Its time range then extends to the right edge of the picture.
     return op.status == Operation::Status::kUnknown ? width_ - kMargin / 2 : end_of(op);
   }
   int64_t width() const { return width_; }

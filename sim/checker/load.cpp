@@ -78,8 +78,8 @@ class Loader {
   Loader(const History& history, const CheckOptions& options, CounterOps& ops, Explanation& why)
       : history_(history), options_(options), ops_(ops), why_(why) {}
 
-  // Converts the operation at `index` in the history into the checker's own form. Returns false if
-  // its answer is impossible, no matter what the other operations did.
+  // Converts history_[index] into the checker's internal format. Returns false if this operation
+  // alone proves that the server gave a wrong answer.
   bool load(uint32_t index) {
     const Operation& op = history_[index];
     switch (op.status) {

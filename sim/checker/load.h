@@ -19,8 +19,8 @@ struct Grouping {
   // operations on counter 3 begin at starts[3] and end just before starts[4]. An extra element at
   // the end holds the size of `order`.
   std::vector<uint32_t> starts;
-  // The number of operations that succeeded or were rejected. A linearization must contain all of
-  // them, whereas it may leave out unanswered operations.
+  // The number of operations that got a definite answer from the server: either a result or a
+  // rejection.
   uint64_t answered_count = 0;
   // The number of operations whose outcome is unknown.
   uint64_t unknown_count = 0;

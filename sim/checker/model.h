@@ -74,10 +74,8 @@ struct CounterOps {
   std::vector<Completed> completed;
   std::vector<Rejected> rejected;
   std::vector<Ambiguous> ambiguous;
-  // has_positive is true if any increment has a positive delta, and has_negative if any has a
-  // negative delta. Only increments that may have taken effect count. A counter that moves in just
-  // one direction is usually much faster to check, because its values reveal the order of the
-  // operations.
+  // Whether any increment may have raised (has_positive) or lowered (has_negative) the counter. A
+  // faster algorithm can check counters that move in only one direction.
   bool has_positive = false;
   bool has_negative = false;
 
@@ -96,9 +94,8 @@ enum class Answer : uint8_t {
 struct Explanation {
   std::string text;              // one or more sentences
   std::vector<size_t> culprits;  // positions in the history of the operations that `text` names
-  // True if the operations in `culprits` contradict each other, whatever the other operations did.
-  // For example, two increments by 1 both returned 5, although the counter never falls.
-  // CheckResult::culprits_contradict has the exact definition.
+  // Sometimes the operations in `culprits` prove the violation on their own. For example, two
+  // increments by 1 both returned 5 on a counter that only grows. This flag is true in such cases.
   bool contradictory = false;
 
   void blame(uint32_t index) { culprits.push_back(index); }

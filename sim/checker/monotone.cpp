@@ -106,10 +106,8 @@ bool MonotoneSolver::sweep() {
       if (pool_.empty()) return explain_unproduced(p, at);
       gaps_.push_back({.item = p, .from = at, .to = pre(p)});
     }
-    // Check that the order of the values agrees with real time. For example, if one read returned
-    // 7, and a read that began afterwards returned 5, that is a violation, because the counter only
-    // grows. (Two reads of the same value never fail this check, because the loop visits them in
-    // the order in which they began.)
+    // Suppose that one read returned 7, and a read that started afterwards returned 5. That is
+    // impossible, because the counter only grows. Report such a violation here.
     if (op.ret < invoke_max) return explain_order(latest_item, p);
     if (op.invoke > invoke_max) {
       invoke_max = op.invoke;
@@ -133,9 +131,8 @@ bool MonotoneSolver::sweep() {
 // `*next_late`, and lowers `*next_late` for each element that it has handled.
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
   const bool at_end = gap.item == item_count_;
-  // A refused increment shows that the counter had reached a certain value by a certain time. Skip
-  // the refusals whose value is at or beyond the end of this gap (gap.to). The caller has already
-  // included them in the deadline for the whole gap.
+  // A refusal proves that the counter had reached `high + 1`. This function only needs the refusals
+  // for values below gap.to. Skip the others, because the caller has already handled them.
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;
   }
@@ -166,8 +163,8 @@ void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) 
 Answer MonotoneSolver::plan_stages() {
   size_t next_late = late_.size();
   const uint64_t top = height_after(item_count_);
-  // A refused increment can show that the counter rose further after the last successful operation.
-  // Increments with an unknown outcome must then have caused this rise.
+  // If an increment was refused because the counter was too high, but no successful operation took
+  // it that high, unanswered increments must have done so.
   if (!late_.empty() && refusals_[late_.back()].high >= top) {
     const uint64_t goal = refusals_[late_.back()].high + 1;
     uint64_t ceiling = goal;
@@ -208,16 +205,14 @@ Answer MonotoneSolver::check_bounds() const {
   // is at least 5". Whether this increment could succeed depends on when it ran. This solver cannot
   // handle that case, so it gives up.
   if (!pool_lower_harmless_) return Answer::kNotApplicable;
-  // Increments may have a condition such as "do not exceed 10". This algorithm applies only if no
-  // unexplained rise of the counter goes beyond such a limit, or if all unanswered increments have
-  // the same limit.
+  // This solver can handle the upper bounds of unanswered increments in two cases: the bounds are
+  // too high to matter, or they are all equal.
   if (gaps_.empty() || gaps_.back().to <= pool_upper_min_) return Answer::kOk;
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 
-// Decides which of the unanswered increments took effect, and stores them in filling_. On failure,
-// writes the reason to why_: either no choice fits the values that the clients saw, or the work
-// budget ran out.
+// Finds unanswered increments that explain the values the clients saw, such as a +3 between a read
+// of 5 and a read of 8. Stores them in filling_, or the reason for a failure in why_.
 Answer MonotoneSolver::fill() {
   if (stages_.empty()) return Answer::kOk;
   // Look for a simple violation first. Suppose that the counter jumped from 5 to 12, but that every
@@ -241,11 +236,11 @@ Answer MonotoneSolver::fill() {
 // kNotApplicable, and the slower search in search.h takes over.
 Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& budget,
                                    Filling& filling, FillFailure& failure) const {
-  // The fast algorithm needs deltas that divide one another, such as 1, 10 and 100.
+  // Prefer fill_chain(), because it is fast. It works only if each increment's amount divides all
+  // larger ones, as with 1, 10 and 100.
   if (is_divisibility_chain(pool_)) return fill_chain(stages, pool_, budget, filling, failure);
-  // Each stage describes a rise of the counter, either exactly ("from 5 to 8") or as a minimum
-  // ("from 5 to at least 8"). The fallback algorithm below works with increments of any size, but
-  // only if all stages are exact.
+  // fill_any() below needs exact targets, such as "the counter must reach exactly 8". It cannot
+  // handle "at least 8".
   const bool all_exact = std::all_of(stages.begin(), stages.end(),
                                      [](const Stage& stage) { return stage.is_exact(); });
   if (!all_exact) return Answer::kNotApplicable;
@@ -260,16 +255,19 @@ void MonotoneSolver::write(Linearization& order) const {
   out.reserve(out.size() + item_count_ + filling_.ops.size());
   size_t stage = 0;
   size_t filler = 0;
-  // Go through the successful operations in the order of their values.
+  // Output the successful operations from the lowest counter value to the highest. The counter only
+  // grows, so they took effect in this order.
   for (uint32_t p = 0; p <= item_count_; ++p) {
-    // If the value jumps here, first insert the unanswered increments that make up the difference.
+    // Append to `out` any unanswered increments that took effect between the previous successful
+    // operation and this one.
     for (; stage < stages_.size() && stages_[stage].item == p; ++stage) {
       for (; filler < filling_.ends[stage]; ++filler) out.push_back(filling_.ops[filler]);
     }
     if (p < item_count_) out.push_back(item(p).index);
   }
-  // `base` holds the order of all operations except the refused increments. Add each of those at a
-  // point where the server would have had to refuse it, and append the result to `order`.
+  // So far, we have left out the increments that the server refused. They need a place in the
+  // sequence, too. Merge them with the operations in `base`, and append the whole sequence to
+  // `order`.
   if (!refusals_.empty()) write_with_refusals(base, order);
 }
 

@@ -1,5 +1,5 @@
-// The linearizability check for a counter that moves in only one direction. The increments must be
-// all positive or all negative. Increments that are known to have had no effect may have any sign.
+// A fast linearizability check for a common special case: all increments that may have taken effect
+// move the counter in the same direction.
 #pragma once
 
 #include "sim/checker/budget.h"

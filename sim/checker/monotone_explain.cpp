@@ -1,6 +1,6 @@
-// Explains in words what is wrong with the history of a counter that only grows or only falls.
-// Either two operations contradict each other, or nothing accounts for a jump in the counter's
-// value.
+// MonotoneSolver checks the history of a counter that only grows or only falls. When it finds a
+// violation, the user needs to know which operations are involved and why. This file writes that
+// explanation.
 #include <fmt/format.h>
 
 #include "sim/checker/monotone_solver.h"
@@ -75,9 +75,8 @@ bool MonotoneSolver::explain_never_reached(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(item(p).index);
-  // `contradictory` means that these two operations alone prove the violation. Suppose that "add 1
-  // if the result is from 5 to 10" was refused, and a later read returned 7. If the counter started
-  // at 6, that is impossible. If it started at 0, the refusal could have been correct.
+  // If the counter started below refusal.low, the increment might have failed its lower bound
+  // instead. These two operations alone then do not prove the violation.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
@@ -183,9 +182,8 @@ uint32_t MonotoneSolver::first_stage_to_fail(uint32_t last) const {
   return 0;
 }
 
-// Suppose that the counter rose from 5 to 8 with no successful increment in between. Increments
-// that got no answer must then have added 3, but that is impossible if each of them adds 2. This
-// function writes the error message for such a case, with a list of the available increments.
+// Writes the error message for a counter that rose by an amount that no combination of unanswered
+// increments can explain. The message lists those increments.
 void MonotoneSolver::explain_fill(const FillFailure& failure) {
   const Stage& stage = stages_[failure.stage];
   const uint32_t first = first_stage_to_fail(failure.stage);

@@ -1,5 +1,5 @@
-// The class behind solve_monotone(), which checks the history of a counter that only grows or only
-// falls. The comment at the top of monotone.cpp explains the algorithm.
+// Declares MonotoneSolver, which checks the history of a counter that only grows or only falls. See
+// monotone.cpp for the algorithm.
 #pragma once
 
 #include <cstdint>
@@ -17,11 +17,10 @@ inline constexpr uint64_t kHeightMax = ~uint64_t{0};
 
 // An increment that the server refused, because the new value would have been out of bounds.
 struct Refusal {
-  // An increment can have bounds, as in "add 1 if the result is from 5 to 10". This is the
-  // checker's assumption about why the increment was refused:
-  // - kEarly: the counter was still too low.
-  // - kLate: the counter was already too high.
-  // - kFree: it does not matter, because the increment could never have succeeded.
+  // The checker's guess at when the refused increment ran:
+  // - kFree: at any time, because it would always have been refused.
+  // - kEarly: too early, while the counter was still too low for it.
+  // - kLate: too late, when the counter was already too high for it.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
   // The increment would have succeeded at any counter value from `low` to `high`. It was refused,
   // so the counter was outside this range. Both values are stored as unsigned numbers (see
@@ -123,7 +122,8 @@ class MonotoneSolver {
   Budget& budget_;
   Explanation& why_;
   const bool upside_down_;
-  // The counter's initial value, encoded as an unsigned number by height().
+  // The solver converts all counter values to unsigned numbers, so that their differences cannot
+  // overflow. This is the counter's initial value in that form.
   uint64_t initial_ = 0;
   uint32_t item_count_ = 0;
   std::vector<SortKey> keys_;  // one for each successful operation, sorted by value
@@ -142,9 +142,8 @@ class MonotoneSolver {
   bool pool_lower_harmless_ = true;
   std::vector<Gap> gaps_;
   std::vector<Refusal> refusals_;
-  // Lists the increments that came too late: the counter had grown so far that the server refused
-  // them. Each element is an index into refusals_. The list is sorted by Refusal::high, so "add 1,
-  // but do not exceed 5" comes before "add 1, but do not exceed 10".
+  // The increments that were refused because the counter was already too high, as indexes into
+  // refusals_. Sorted by Refusal::high.
   std::vector<uint32_t> late_;
   // deadlines_[p] is the time by which the first p successful operations must have taken effect.
   // The solver needs these times only to check refused increments, so the vector is empty if there

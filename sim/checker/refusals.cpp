@@ -1,8 +1,6 @@
-// Works out where each refused increment belongs in the order of the operations, for a counter that
-// only grows or only falls. For example, a refusal of "add 1, but do not exceed 10" must come after
-// the operations that raised the counter to 10.
-//
-// The comment at the top of monotone.cpp explains the method.
+// The server refuses an increment if the result would be out of bounds. For example, it may refuse
+// "add 1, but do not exceed 10" only once the counter has reached 10. This file checks that each
+// refusal was justified, using the method described in monotone.cpp.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -130,8 +128,9 @@ Answer MonotoneSolver::settle_refusals() {
       // suggests otherwise. This solver can resolve that only if there are no unanswered increments
       // (pool_). If there are any, the slower search in search.h must decide.
       if (!pool_.empty()) return Answer::kNotApplicable;
-      // kHeightMax means that the increment has no upper bound. The counter already met the lower
-      // bound when the increment was sent, so the server had no reason to refuse it.
+      // We have ruled out that the counter was too low, so it must have been too high. But that is
+      // impossible if the increment has no upper bound (kHeightMax). The refusal is then a
+      // violation.
       if (refusal.high == kHeightMax) {
         explain_never_early(refusal, below);
         return Answer::kViolation;
@@ -166,9 +165,8 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // `reached` is the operation that made the counter too high for the refused increment. It
-    // always exists, unless the solver has a bug. Such a bug cannot make a bad history pass,
-    // because verify_linearization() checks the resulting order afterwards.
+    // This can happen only if the checker has a bug. Skipping is safe, because
+    // verify_linearization() checks the final result and would catch a wrong order.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);
@@ -183,8 +181,8 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   struct Place {
     int64_t time;
     uint32_t index;
-    // Breaks ties in the final order of the operations. If other operations take effect exactly at
-    // `time`, true puts the refused increment after them, and false puts it before them.
+    // Tie-breaker: if true, this increment comes after all successful operations that have the same
+    // timestamp. If false, it comes before them.
     bool behind;
   };
   std::vector<Place> places;

@@ -44,9 +44,8 @@
 namespace tally::sim::checker {
 namespace {
 
-// To save time, the search keeps only the most promising orders of the operations after each step.
-// Their number is called the width. This is the initial width for a history in which every
-// increment got an answer. Such a history has few possible orders, so two are usually enough.
+// The search tries several orderings of the operations side by side. If every increment got an
+// answer, few orderings are possible. The search then starts with only this many, to save time.
 constexpr size_t kWidthMinCertain = 2;
 // The maximum number of states that the beam search keeps after each step. If it gets stuck even
 // with this many, the exhaustive search takes over.
@@ -81,8 +80,8 @@ class Search {
         space_(ops, budget) {}
 
   Answer run(Linearization& order) {
-    // If no client got an answer, the history is trivially linearizable. An unanswered operation
-    // need not have taken effect, so the linearization (`order`) can leave out every operation.
+    // ops() contains only the answered operations. If there are none, the history is linearizable,
+    // because unanswered operations need not have taken effect.
     if (space_.ops().empty()) return Answer::kOk;
     const size_t order_begin = order.size();
     space_.make_start(final_);
@@ -168,8 +167,8 @@ class Search {
     space_.keep_trails(layers);
   }
 
-  // If the search has found a valid order of all answered operations, appends it to `order` and
-  // returns true.
+  // Checks whether the search has found a linearization. If so, appends it to `order` and returns
+  // true.
   bool is_found(Linearization& order) const {
     for (const State& state : layer_.states) {
       if (!space_.is_done(state)) continue;
@@ -179,12 +178,12 @@ class Search {
     return false;
   }
 
-  // Runs the beam search, which builds possible orders of the operations step by step, and keeps
-  // only the most promising ones after each step.
+  // There are usually too many orderings of the operations to try them all. This function follows
+  // only the most promising ones (a beam search). It is fast, but it may miss a solution.
   PassEnd run_beams(Linearization& order) {
     space_.copy(final_, layer_);
     size_t depth = 0;
-    // The furthest step at which the search has got stuck so far.
+    // The greatest depth at which the search has had to backtrack so far.
     size_t trouble_depth = 0;
     size_t attempt_count = 0;
     bool complete = !space_.has_ambiguous();
@@ -208,17 +207,16 @@ class Search {
         complete = complete && layer_.states.size() <= width;
         space_.cut(layer_, width);
         ++depth;
-        // Each retry makes the search more thorough, but also slower. Once the search has got past
-        // the point where it was stuck, reset the retry count to make it fast again.
+        // At a dead end, the search retries with slower, more thorough settings. Once it gets past
+        // that dead end, it no longer needs them. Switch back to the fast settings.
         if (depth > trouble_depth) attempt_count = 0;
         tidy_up();
         continue;
       }
       if (complete) return PassEnd::kProvenEmpty;
       if (width == kWidthMax) return PassEnd::kLost;
-      // To save time, the search follows only some of the possible orders of the operations. All of
-      // these have failed. Return to a position that was saved earlier, and follow more orders this
-      // time.
+      // Dead end. Remember how far the search got, then backtrack and try again. Each retry goes
+      // back twice as far, and considers more alternatives.
       trouble_depth = std::max(trouble_depth, depth);
       go_back(back_min_ << attempt_count, &depth, &complete);
       ++attempt_count;
@@ -234,9 +232,8 @@ class Search {
     snapshots_.push_back({{}, depth, complete});
     space_.copy(layer_, snapshots_.back().layer);
     if (!space_.is_full()) return;
-    // Memory ran out while saving the search's position. Delete the failed copy and some older
-    // saved positions. This is safe, because the search can always backtrack to an earlier position
-    // instead.
+    // There was not enough memory for the new snapshot. Drop it, and free some older ones. Having
+    // fewer snapshots only makes backtracking slower.
     drop_last_snapshot();
     space_.set_full(false);
     thin_out_snapshots();
@@ -265,8 +262,8 @@ class Search {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
     }
-    // If the search has no saved position far enough back, it undoes all its uncertain choices. It
-    // restarts from final_, the point that every valid order of the operations must pass through.
+    // If no snapshot is old enough, restart from final_, the last point that is known to be
+    // correct.
     const bool to_final = snapshots_.empty();
     space_.copy(to_final ? final_ : snapshots_.back().layer, layer_);
     *depth = to_final ? final_depth_ : snapshots_.back().depth;
@@ -358,8 +355,9 @@ class Search {
     return PassEnd::kProvenEmpty;
   }
 
-  // The search follows several possible orders of the operations at once. This function returns the
-  // one that got furthest in time. If the search fails, the error message describes that one.
+  // The search makes several attempts to order the operations. If they all fail, the error message
+  // should show the attempt that came closest to the end of the history. This function returns that
+  // attempt.
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {
@@ -482,15 +480,15 @@ class Search {
   // The search saves a snapshot of its progress once every this many steps. At a dead end, it can
   // then go back to a snapshot instead of starting over.
   const size_t snapshot_distance_;
-  // The minimum number of steps that the search goes back when it reaches a dead end. This distance
-  // doubles with each failed retry, and is reset once the search gets further than ever before.
+  // At a dead end, the search goes back at least this many steps and tries again. If it gets stuck
+  // there again, it goes back twice as far, and so on.
   const size_t back_min_;
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
-  // The search never backtracks beyond this point, because every valid order of the operations
-  // passes through it. The operations before this point are already in the result. This Layer holds
-  // exactly one search state.
+  // Sometimes the search has ruled out all states but one. It then writes the operations so far to
+  // the result, and stores that single state here. Backtracking never goes further back than this
+  // state.
   Layer final_;
   size_t final_depth_ = 0;
   Layer layer_;

@@ -6,17 +6,15 @@
 namespace tally::sim {
 namespace {
 
-// The HTML report draws at most this many operations of a history. Exception: if the checker found
-// no violation, operations that had no effect (such as failed requests) are drawn too, and the
-// total may be twice as high.
+// Limits the size of the HTML report. For a violation, it draws up to 300 operations. For a correct
+// history, it draws up to 300 that took effect, and up to 600 in total.
 constexpr size_t kShownMax = 300;
 // When the checker finds a violation, its HTML report shows the offending operations. For context,
 // it also shows up to this many operations before and after each of them.
 constexpr size_t kAroundMax = 40;
 
-// Chooses which operations to draw for a history without a violation:
-// - the first kShownMax operations that took effect, and
-// - the operations from the same period that had no effect, such as failed requests.
+// If the checker found no violation, its report shows the beginning of the history. This function
+// selects the operations for that report.
 void choose_from_start(const History& history, const CheckResult& result,
                        const std::vector<size_t>& by_invoke, Segment& segment) {
   std::vector<bool> effective(history.size(), false);

@@ -11,14 +11,14 @@
 
 namespace tally::sim {
 
-// The part of a history that is drawn in the checker's HTML report. All its operations belong to
-// one counter, and each is given by its position in the history.
+// A history can be too long to show in full. The HTML report therefore shows only a Segment: some
+// operations on a single counter, stored as indexes into the history.
 struct Segment {
   std::string_view counter;
   std::vector<size_t> shown;  // sorted by invocation
-  // If the checker has found a valid order of the operations, this is the beginning of that order.
-  // The drawing of the history connects these operations with a line. Empty if the verdict is not
-  // kOk.
+  // For a correct history, the checker finds a valid order of the operations. The report has room
+  // only for the first few hundred, which are listed here. Empty if the checker found no such
+  // order.
   std::vector<size_t> path;
   size_t counter_op_count = 0;  // the number of operations on this counter in the whole history
   bool other_counters = false;  // true if the history has other counters, which are not drawn

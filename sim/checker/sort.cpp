@@ -108,8 +108,8 @@ void sort_completed(const std::vector<Completed>& completed, bool upside_down,
   } else if (!sorted) {
     radix_sort(keys, low, high);
   }
-  // This step can take O(n log n) time. The rest of the function takes linear time for a long
-  // history.
+  // Sort the reads that returned the same value by their start time. Unlike the radix sort above,
+  // this can take O(n log n) time.
   order_gets(completed, keys);
 }
 

@@ -11,17 +11,16 @@ namespace tally::sim::checker {
 
 struct SearchOp;
 
-// Stands in for one successful operation while the operations are sorted by counter value. A key is
-// smaller than a whole operation, and so is faster to move.
+// The sort key of one successful operation. Sorting these small keys is faster than sorting the
+// operations themselves.
 struct SortKey {
   uint64_t pre;           // the value before the operation, as an unsigned number
   uint32_t is_increment;  // 1 for an increment, 0 for a read (get), so that reads come first
   uint32_t slot;          // the position of the operation in CounterOps::completed
 };
 
-// Sorts the successful operations by the counter's value just before each operation, and writes the
-// result to `keys`. In a tie, reads come first, in order of invocation. The lowest value comes
-// first, unless `upside_down` is set (use this for a counter that counts down).
+// Sorts the operations by the counter value that each one saw, and writes their order to `keys`. In
+// a tie, reads come first, by start time. Set `upside_down` to put the highest value first.
 void sort_completed(const std::vector<Completed>& completed, bool upside_down,
                     std::vector<SortKey>& keys);
 

@@ -80,7 +80,7 @@ void StateSpace::load_ops(const CounterOps& ops) {
   while ((span >> lateness_shift_) >= share) ++lateness_shift_;
 }
 
-// Returns the time between the very first invocation and `time`, in nanoseconds.
+// Returns the number of nanoseconds from the start of the first operation to `time`.
 uint64_t StateSpace::since_first_invoke(int64_t time) const {
   return static_cast<uint64_t>(time) - static_cast<uint64_t>(ops_[0].invoke);
 }
@@ -112,14 +112,15 @@ void StateSpace::make_start(Layer& layer) {
   scratch_used_.assign(classes_.size(), 0);
   trail_begin_ = 0;
   limit_holds_ = false;
-  // Some operations can be applied right away without changing the counter, such as an early read
-  // that returned the initial value. Apply them now, because postponing them never helps.
+  // The history may begin with reads that returned the counter's initial value. Reads change
+  // nothing, so it is always safe to put them first. Do that, and store the result as the starting
+  // state.
   settle();
   add_scratch(layer, 0);
 }
 
-// Applies as many reads and rejected increments as possible to scratch_, the state that is being
-// built. They do not change the counter, so the search need not try them in different orders.
+// Advances the current search state as far as possible without changing the counter. For example,
+// if the counter is 5, it executes the waiting reads that returned 5.
 void StateSpace::settle() {
   // Applying one operation can unblock another, so repeat until nothing changes.
   do {
@@ -142,19 +143,17 @@ void StateSpace::enable() {
   }
 }
 
-// Applies the pending operations that only observed the counter's current value. If the counter is
-// 5, these are the reads that returned 5, and the rejected increments that would indeed fail at 5.
-// Returns true if there were any.
-// Otherwise, scratch_candidates_ afterwards lists the successful increments that can come next:
-// those that start from 5.
+// Executes the pending operations that are possible now and do not change the counter, such as
+// reads. If there are none, returns false and leaves the increments to try next in
+// scratch_candidates_.
 bool StateSpace::take_observers() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
   }
   size_t match_count = 0;
-  // Quickly narrow down which operations could come next: keep those that saw the counter's current
-  // value, and all rejected increments. The second loop checks them properly. This loop avoids
-  // branches for speed.
+  // An operation can come next only if it started from the counter's current value. This loop
+  // filters by that rule, without branches for speed. Rejected increments need a different check,
+  // which the next loop does.
   for (uint32_t i = 0; i < scratch_pending_.size(); ++i) {
     const SearchOp& op = ops_[scratch_pending_[i]];
     scratch_candidates_[match_count] = i;
@@ -193,17 +192,16 @@ void StateSpace::take_increment(uint32_t p) {
 // - The counter has the same value.
 // - The same operations have taken effect. Increments with an unknown outcome are not compared.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
-  // `lateness` is the sum of the return times of the successful increments applied so far. If two
-  // states have different sums, they cannot have applied the same increments. This check is cheap,
-  // so it comes first.
+  // `lateness` serves as a checksum here: if it differs, the states differ, and the slower
+  // comparisons can be skipped.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Returns true if the new state (scratch_) has used every unanswered increment that an existing
-// state has used. `used` holds the existing state's counts, one for each kind of increment.
+// Compares an existing state (`used`) with the new state. Returns true if, for every kind of
+// unanswered increment, the existing state has spent no more than the new one.
 bool StateSpace::spent_no_more(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
     if (used[c] > scratch_used_[c]) return false;
@@ -211,9 +209,8 @@ bool StateSpace::spent_no_more(const uint32_t* used) const {
   return true;
 }
 
-// Appends an operation to the order that the search is trying. `index` is the operation's position
-// in the history. If memory runs out, this function only sets a flag (full_), and the search later
-// discards the incomplete order.
+// Records that the search has executed the operation at position `index` in the history. If memory
+// runs out, sets full_ instead.
 void StateSpace::push_trail_op(uint32_t index) {
   if (trail_ops_.size() == trail_ops_.capacity() && !budget_.make_room(trail_ops_, 1)) {
     full_ = true;
@@ -231,8 +228,8 @@ bool StateSpace::make_room(Layer& layer, size_t pending_count, size_t candidate_
          budget_.make_room(layer.used, classes_.size()) && budget_.make_room(trails_, 1);
 }
 
-// Adds the newly built state (scratch_) to `layer`, unless the state is not worth keeping or memory
-// runs out.
+// The search builds each new state in scratch_. This function stores the finished state in `layer`,
+// unless the state is redundant or there is no memory left.
 void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
   if (full_ || is_surpassed(layer)) {
     trail_ops_.resize(trail_begin_);
@@ -339,9 +336,8 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   trail_begin_ = static_cast<uint32_t>(trail_ops_.size());
 }
 
-// Returns true if the search state layer.states[s] can use one more of the identical unanswered
-// increments in classes_[c]. `value` is the counter's value just before that increment, which must
-// not take the counter out of bounds.
+// Returns true if the search may try an unanswered increment of kind `c` next, when it is in state
+// `s` and the counter equals `value`.
 bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const AmbiguousClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
@@ -354,16 +350,16 @@ bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value
          cls.admits(value);
 }
 
-// Appends an unanswered increment to the order of operations that is being built. Of the identical
-// increments in classes_[c], it takes the earliest one that this order does not contain yet.
+// Executes the earliest unused increment of the group classes_[c]: records it, and adds its delta
+// to the counter.
 void StateSpace::use(size_t c) {
   push_trail_op(classes_[c].indexes[scratch_used_[c]++]);
   scratch_.value += classes_[c].delta;
   ++scratch_.spent_count;
 }
 
-// Returns the range [first, last) of the elements of classes_ whose increments add `delta`. Several
-// elements can match, such as "add 2, up to 10" and "add 2, up to 50". The range may be empty.
+// Finds all elements of classes_ that have this `delta`, by binary search. Returns their indexes as
+// the range [first, last), which may be empty.
 std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
   const auto low = std::lower_bound(
       classes_.begin(), classes_.end(), delta,
@@ -434,7 +430,8 @@ uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128
   // Ignore a single increment, because expand_directed() has already tried that.
   if (count < 2 || count * cls.delta != missing || count > cls.invokes.size() - used) return 0;
   const uint32_t whole = static_cast<uint32_t>(count);
-  // All of these increments must be able to take effect next in this state.
+  // All the increments that we need must have started by the time `limit`. Otherwise, another
+  // operation would have to come first.
   if (cls.invokes[used + whole - 1] > layer.states[s].limit) return 0;
   // Check that none of these `count` equal increments would take the counter out of bounds. They
   // all move the counter in the same direction, so it is enough to check the first and the last
@@ -502,7 +499,7 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
 // search state.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
-  // Look up the i-th pending operation of state `s`. `p` is the position of that operation in ops_.
+  // `p` is the index in ops_ of the operation that we want to execute.
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
   const bool is_increment = ops_[p].kind == SearchOp::Kind::kIncrement;
   load_scratch(layer, s, is_increment ? i : kNone);
@@ -524,8 +521,8 @@ void StateSpace::cut(Layer& layer, size_t width) {
   std::vector<uint32_t>& ranking = ranking_;
   ranking.resize(layer.states.size());
   std::iota(ranking.begin(), ranking.end(), 0U);
-  // Prefer the states that have used fewer unanswered increments, because the search can still use
-  // the rest. In a tie, the lower State::lateness wins.
+  // Move the `width` best states to the front. States that have spent fewer unanswered increments
+  // are better, because they have more options left.
   std::nth_element(ranking.begin(), ranking.begin() + static_cast<ptrdiff_t>(width), ranking.end(),
                    [&](uint32_t a, uint32_t b) {
                      const State& x = layer.states[a];

@@ -43,11 +43,8 @@ namespace tally::sim::checker {
 struct SearchOp {
   enum class Kind : uint8_t { kIncrement, kGet, kRejected };
 
-  // The meaning of these two fields depends on the kind of operation:
-  // - A read that returned 5 has pre = post = 5.
-  // - An increment from 5 to 7 has pre = 5 and post = 7.
-  // - An increment that was rejected as out of bounds would have succeeded at any counter value
-  //   from `pre` to `post`.
+  // The counter's value before and after the operation. For a rejected increment, these fields
+  // instead hold the range of values at which it would have succeeded.
   int64_t pre;
   int64_t post;
   int64_t invoke;
@@ -63,8 +60,8 @@ struct SearchOp {
   }
 };
 
-// A group of identical increments with an unknown outcome. For example, they all say "add 2, but
-// only if the result is from 0 to 10".
+// If an increment gets no answer, nobody knows whether it took effect. This struct groups such
+// increments that have the same delta and bounds.
 struct AmbiguousClass {
   int64_t delta;
   int64_t lower;
@@ -93,9 +90,8 @@ struct AmbiguousClass {
 // The `_begin` and `_count` fields say which part of each vector belongs to this state.
 struct State {
   int64_t value = 0;
-  // The earliest return time of any answered operation that the search has not applied yet. An
-  // operation that was invoked after this time cannot come next, because that earlier operation
-  // must go first.
+  // The earliest return time among the operations that still have to be executed. An operation that
+  // started after this time cannot come next.
   int64_t limit = 0;
   // A score for choosing between search states; lower is better. It is the sum of the return times
   // of the successful increments applied so far, scaled down to avoid overflow. Increments that
@@ -124,12 +120,11 @@ struct Layer {
   // For each state, the operations that could take effect next, as positions in StateSpace::ops().
   // The lists of all states are stored one after another.
   std::vector<uint32_t> pending;
-  // For each state, the successful increments that can come next, such as one from 5 to 7 if the
-  // counter is 5. Each is stored as an offset from State::pending_begin in the vector `pending`.
+  // The increments that the search should try next from each state. An element i means the state's
+  // i-th pending operation.
   std::vector<uint32_t> candidates;
-  // Counts the unanswered increments that each search state has used. This table has one row per
-  // state, and one column per kind of increment, such as "add 2, up to 10". It is stored row by
-  // row.
+  // How many unanswered increments of each kind have taken effect in each state. This is a table
+  // with one row per state, stored row by row.
   std::vector<uint32_t> used;
   // A hash table for finding duplicates among `states`, once there are too many to compare one by
   // one. Each slot holds a position in `states` plus 1, or 0 if it is free.
@@ -138,8 +133,8 @@ struct Layer {
   void clear();
 };
 
-// Creates the states of the search for a linearization: the initial state, and those that can
-// follow a given state. It also records the order of the operations that led to each state.
+// The checker searches for an order of the operations that explains all answers. This class
+// provides the starting state of that search, and computes the successors of each state.
 class StateSpace {
  public:
   // Prepares a search for a valid order of the operations in `ops`. The memory that the search
@@ -154,20 +149,19 @@ class StateSpace {
   // exceed 10".
   size_t class_count() const { return classes_.size(); }
 
-  // Returns true if memory has run out. The search may then have lost states that lead to a
-  // solution, so finding no linearization does not prove a violation.
+  // Returns true if the search ran out of memory. It may then have missed a solution, so it must
+  // not report a violation.
   bool is_full() const { return full_; }
   void set_full(bool full) { full_ = full; }
   // The search may take only a limited number of steps, and slow work (such as comparing long
   // lists) counts as extra steps. Returns the number of extra steps since the last call.
   uint64_t take_extra_work();
 
-  // Pass this to set_variant_count_max() to turn its limit off, which is also the default. An
-  // exhaustive search must run without that limit, or it could miss a solution.
+  // Pass this to set_variant_count_max() to remove the limit. An exhaustive search needs this,
+  // because any limit could make it miss a solution.
   static constexpr size_t kNoLimit = ~size_t{0};
-  // Suppose that the counter rose by 5 while several increments got no answer. The cause could be a
-  // +5, or a +2 and a +3, and so on. There can be very many such explanations (variants), so this
-  // function tells the search to keep at most `count` of them.
+  // Limits how many alternative explanations the search keeps for the same counter value, such as
+  // "+5" and "+2, +3". A low limit is faster, but may miss a solution.
   void set_variant_count_max(size_t count) { variant_count_max_ = count; }
 
   // Makes the search's starting state the only element of `layer.states`.
@@ -178,13 +172,11 @@ class StateSpace {
     return state.next == ops_.size() && state.pending_count == 0;
   }
 
-  // Extends the search state layer.states[s] by one increment that the server reported as
-  // successful. Tries each such increment that can take effect next, and adds the resulting states
-  // to `next`.
+  // Takes one step of the search from layer.states[s]. Several successful increments may be able to
+  // come next. This function tries each one, and adds the resulting states to `next`.
   void expand_completed(const Layer& layer, size_t s, Layer& next);
-  // An increment that got no answer may still have taken effect. This function tries each such
-  // increment as the next operation after the search state layer.states[s], and adds the resulting
-  // states to `layer`.
+  // An increment that timed out may still have taken effect. This function tries each such
+  // increment, starting from layer.states[s], and adds the resulting states to `layer`.
   void expand_closure(Layer& layer, size_t s);
   // Assumes that an increment with an unknown outcome took effect, but only where this explains the
   // answer to another operation. For example, suppose that the counter is 3 in state `s`, and that
@@ -203,15 +195,15 @@ class StateSpace {
   // Frees the memory of the layer and leaves it empty.
   void free(Layer& layer);
 
-  // Appends the operations of a trail to `order`, from first to last. A trail is the sequence of
-  // operations that the search applied to reach a state. Pass that state's `trail` field.
+  // The search remembers which operations led to each state, under an ID in State::trail. Given
+  // that ID, this function appends the operations to `order`, from first to last.
   void write_trail(uint32_t trail, Linearization& order) const;
   // Deletes all trails. A trail lists the operations that led to a state of the search. Afterwards,
   // the caller must set State::trail to 0 in every state that is still in use. Otherwise, those
   // states would refer to deleted trails.
   void reset_trails();
-  // Returns true if the trails have grown so large that the caller should delete the unneeded ones
-  // (see keep_trails()). A trail records the operations that led to one state of the search.
+  // Returns true if the recorded search paths (trails) use so much memory that the caller should
+  // clean them up with keep_trails().
   bool trails_are_many() const { return trails_.size() + trail_ops_.size() > trail_count_many_; }
   // Frees memory. For each state, the search stores a trail: the list of operations that led to
   // that state. This function keeps the trails of the states in `layers`, and deletes all others.
@@ -267,17 +259,16 @@ class StateSpace {
   void add_several(Layer& layer, size_t s, size_t i, Layer& next);
   void add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
 
-  // Unneeded trails are kept until trails_ and trail_ops_ together have more than this many
-  // entries. Deleting them earlier would free too little memory to be worth the time.
+  // The search records every path that it tries, and sometimes deletes the obsolete records. With
+  // fewer entries than this, such a cleanup is not worth the time.
   static constexpr size_t kTrailCountMany = size_t{1} << 16;
 
   const int64_t initial_;
   Budget& budget_;
   bool full_ = false;
   mutable uint64_t extra_work_ = 0;  // measured in words of memory that were read or copied
-  // The search records the orders of operations that it has tried, in trails_ and trail_ops_. When
-  // the combined size of these two vectors exceeds this number, the search deletes the entries that
-  // it no longer needs.
+  // The search records every path that it tries. When these records grow beyond this many entries,
+  // it deletes the obsolete ones to free memory.
   size_t trail_count_many_ = kTrailCountMany;
   size_t variant_count_max_ = kNoLimit;
   std::vector<SearchOp> ops_;  // sorted by (invoke, ret, index)
@@ -287,16 +278,16 @@ class StateSpace {
   std::vector<AmbiguousClass> classes_;  // sorted by (delta, lower, upper)
   std::vector<Trail> trails_;            // element 0 is an empty order, with which all others begin
   std::vector<uint32_t> trail_ops_;
-  // The search state that is currently being built. Its lists are kept separately, in the scratch_*
-  // vectors below.
+  // The search builds a new state here before it decides whether to keep it. The scratch_* vectors
+  // below belong to this state.
   State scratch_;
   // True while scratch_.limit is up to date. That field caches the earliest return time of all
   // pending operations, which is slow to compute. Set this flag to false when you remove the
   // operation that returned first.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
-  // The successful increments that the search can apply next, as indexes into scratch_pending_.
-  // Only the first scratch_.candidate_count elements are valid.
+  // The increments that the search can try next, as indexes into scratch_pending_. Only the first
+  // scratch_.candidate_count elements are valid.
   std::vector<uint32_t> scratch_candidates_;
   std::vector<uint32_t> scratch_used_;
   // Temporary buffers. They are members only so that their memory is reused between calls.

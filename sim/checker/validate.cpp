@@ -118,8 +118,7 @@ std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size
     if (history[before].client != history[after].client) continue;
     if (!ends_lane(before) && end_of(before) <= history[after].invoke_ns) continue;
     const std::pair<size_t, size_t> found{std::max(before, after), std::min(before, after)};
-    // If there are several overlaps, report the one that you would notice first when reading the
-    // history from top to bottom.
+    // Keep only the earliest error in the history.
     if (found.first < first.first) first = found;
   }
   return first;

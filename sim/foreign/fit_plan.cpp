@@ -48,8 +48,8 @@ void fit_plan(const System& system, std::vector<Fault>& plan) {
     NoteSeen& note = *fault.mutable_trigger()->mutable_when()->mutable_note();
     const NoteKind drawn = *note_named(note.name());
     if (std::count(kGeneralNotes.begin(), kGeneralNotes.end(), drawn) > 0) continue;
-    // The fault waits for an event that only Tally reports. Make it wait for an event that any
-    // system can have, such as the election of a leader.
+    // Replace this Tally-specific trigger with an event that every Raft implementation has, such as
+    // a node becoming leader.
     const NoteKind general = kGeneralNotes[static_cast<size_t>(drawn) % kGeneralNotes.size()];
     note.set_name(std::string(kNoteNames[static_cast<size_t>(general)]));
   }

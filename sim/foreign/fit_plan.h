@@ -1,5 +1,5 @@
-// The simulator chooses the parameters and the faults of a run with Tally in mind. The functions in
-// this file change them so that they make sense for another system.
+// Adapts a simulation's parameters and faults, which were chosen for Tally, so that they can be
+// used to test another system.
 #pragma once
 
 #include <vector>
@@ -13,9 +13,8 @@ bool is_allowed(const System& system, FaultKind kind);
 // Adapts `params` to the system under test. Switches off the kinds of faults that the system does
 // not allow. Also calls System::adjust(), in which the system can change any other parameter.
 void fit_params(const System& system, Params& params);
-// A scenario need not set every parameter. This function returns the defaults for the rest, which
-// describe a "calm" run, without any faults. The defaults depend on which system is being tested,
-// and the function reads `run` only to find that out.
+// Returns the default parameters for the system that `run` tests. They describe a calm run, which
+// has no faults.
 Params calm_params_for(const Params& run);
 // Adapts the faults in `plan` so that they work for `system`. Removes all faults that `system` does
 // not allow. If a fault is triggered by a Tally-specific event, replaces the trigger with a general

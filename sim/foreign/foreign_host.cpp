@@ -141,8 +141,8 @@ void ForeignHost::violate(std::string_view rule, std::string details) {
 
 // ---- Notes and texts for the trace
 
-// Creates a note (trace event). Its text in the trace is `format`, with the numbers `a` and `b` in
-// place of the braces.
+// Records something that the node has done, such as winning an election. If tracing is on, also
+// describes it in the trace.
 void ForeignHost::note(NoteKind kind, std::string_view format, uint64_t a, uint64_t b) {
   notes_.push_back({kind, kNoNode, a, b});
   if (is_traced_) add_to_list(step_text_, "; ", fmt::format(fmt::runtime(format), a, b));

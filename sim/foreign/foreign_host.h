@@ -95,8 +95,8 @@ class ForeignHost final : public Host, private NodeEnv {
   bool has_stopped_ = false;
   // How often the node has called random_bits() since its start.
   uint64_t random_count_ = 0;
-  // The client that has sent a request, and that must get the answer. `senders_` has one element
-  // for each request, indexed by SystemRequest::number.
+  // Remembers which client sent a request, so that the host can send the node's answer back to that
+  // client.
   struct Sender {
     Endpoint client;
     uint64_t request_id = 0;
@@ -110,8 +110,8 @@ class ForeignHost final : public Host, private NodeEnv {
   // - step_text_ is for people, who read it in the trace.
   std::vector<Note> notes_;
   std::string step_text_;
-  // Collects the texts that the node passes to trace() while it runs. When the node has finished
-  // running, end_step() moves them to step_text_.
+  // The text that the node has written with trace() during its current step. It is added to the
+  // trace when the step ends.
   std::string traced_;
   // members() returns a reference to this object.
   mutable Members members_;

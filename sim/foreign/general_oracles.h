@@ -38,8 +38,8 @@ class GeneralOracles final : public Oracles {
  private:
   // An entry that at least one node has committed.
   struct Committed {
-    // The first node that committed this entry. It is kNoNode if that node compacted the entry into
-    // a snapshot before the simulator could read it from the log.
+    // The first node that was seen with this committed entry in its log, or kNoNode if the
+    // simulator has not seen the entry yet.
     NodeId node;
     // The term in which that node committed the entry.
     Term committed_in;
@@ -47,15 +47,14 @@ class GeneralOracles final : public Oracles {
     Term term;
     uint64_t hash = 0;
   };
-  // After applying the same log entry, all nodes must have the same counters. This struct records
-  // the first node that applied the entry, and the hash of its counters, to compare the other nodes
-  // against.
+  // A hash of one node's counters after it applied a log entry. Every other node must have the same
+  // hash after that entry.
   struct State {
     NodeId node;
     uint64_t hash = 0;
   };
-  // A node's status after the last event that it handled. The status is forgotten when the node
-  // restarts.
+  // Some checks compare a node's new status with its old one, for example to see that its term
+  // never decreases. This struct holds the old status. It is reset when the node restarts.
   struct Watched {
     uint64_t start_count = 0;
     NodeStatus status;

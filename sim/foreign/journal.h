@@ -1,7 +1,5 @@
-// Journal is a file of records on a simulated disk. A system other than Tally can use it to store
-// data safely, instead of calling Disk directly.
-//
-// A journal cannot handle damaged files, and it never shrinks.
+// A simple append-only file that survives simulated crashes, for use by systems other than Tally.
+// It cannot delete old records or recover from disk damage.
 #pragma once
 
 #include <cstdint>
@@ -29,12 +27,11 @@ class Journal {
   // Adds a record of at most 1 MiB, but does not write it yet. `on_durable` is called when the
   // record has been written and synced. It may be null.
   void add(std::string_view record, std::function<void()> on_durable = nullptr);
-  // Begins to write the added records. Does nothing while the disk is still busy with earlier
-  // records, so call this function each time that the node wakes up.
+  // Call this every time the node wakes up. If records are waiting and the journal is not busy, it
+  // starts writing them to disk.
   void flush();
-  // The node must call this function whenever one of the journal's disk operations has succeeded,
-  // because the disk notifies only the node. The node recognises these operations by the token that
-  // it passed to the constructor. If one of them fails, the node must stop.
+  // The disk reports finished operations to the node, not to the journal. So the node must call
+  // this function when one of the journal's operations succeeds. If one fails, the node must stop.
   void on_disk_done();
   // Returns true if all added records are durable.
   bool is_durable() const { return waiting_.bytes.empty() && writing_.bytes.empty(); }

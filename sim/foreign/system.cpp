@@ -8,7 +8,8 @@
 namespace tally::sim {
 namespace {
 
-// The factory function that was passed to set_system(). Null if the simulator tests Tally itself.
+// A user can call set_system() to test another system instead of Tally. This variable then holds
+// the function that creates that system. Otherwise, it is null.
 MakeSystem make_own_system;
 
 }  // namespace

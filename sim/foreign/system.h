@@ -36,16 +36,14 @@ struct SystemMessage {
   std::string text = {};
 };
 
-// A client asks a node to increment or read a counter. A client repeats an increment only if a node
-// has answered that the increment will never be executed (kNotApplied). So the system does not have
-// to detect duplicates.
+// A client's request to increment or read a counter. Your system need not detect duplicates,
+// because clients never repeat an increment that may have been executed.
 struct SystemRequest {
   // Identifies the request. The node must copy this number into SystemAnswer::number.
   uint64_t number = 0;
   bool is_read = false;
-  // The encoded increment or read. Pass these bytes to Counters::read() if `is_read` is true, and
-  // otherwise to Counters::apply(). To look inside them, use the decoders in
-  // core/counter/operations.h.
+  // The encoded request. Pass it to Counters::read() if it is a read, or to Counters::apply() if it
+  // is an increment.
   std::string bytes;
 };
 
@@ -115,12 +113,12 @@ class SystemNode {
   // node may handle it at once, or in the next call of wake().
   virtual void receive(NodeId from, std::string_view bytes) = 0;
   virtual void request(SystemRequest request) = 0;
-  // Lets the node do its work. Called at the deadline from Clock::set_deadline(), and soon after a
-  // message, a request or a disk result arrives. The simulator checks the node after each call.
+  // Lets the node do its work. The simulator calls this when the node's timer expires, or after a
+  // message, request or disk result arrives.
   virtual void wake() = 0;
 
-  // ---- Optional: the node's internal state. The more the node reports, the more the simulator can
-  // check.
+  // ---- The following functions are optional. They let the simulator look inside the node, so that
+  // it can find more bugs.
 
   // Returns the role, the term and the log indexes of the node. Implementing this function is
   // optional. If it returns nullopt, the simulator checks only the answers that the clients get,
@@ -143,11 +141,11 @@ class SystemNode {
   // the voters never change.
   virtual std::optional<std::vector<NodeId>> voters() const { return std::nullopt; }
 
-  // ---- Optional: administrator commands. The simulator calls these functions at random times, to
-  // test that they do not break your system. It treats each command as a kind of fault, and uses it
-  // only if System::survives() returns true for that kind.
+  // ---- Optional: administrator commands, such as "take a snapshot". The simulator injects them at
+  // random times, like faults, but only if System::survives() allows them.
 
-  // TRANSFER: this node, the leader, should hand leadership over to the node `to`.
+  // Asks this node, which is the leader, to hand leadership over to the node `to`. Used by the
+  // fault TRANSFER.
   virtual void transfer_leadership(NodeId /*to*/) {}
   // TAKE_SNAPSHOT: this node should take a snapshot now.
   virtual void take_snapshot() {}
@@ -184,8 +182,7 @@ using MakeSystem = std::function<std::unique_ptr<System>()>;
 // Chooses which system the simulator tests from now on, in place of Tally. `make` creates that
 // system. Pass null to test Tally again.
 void set_system(MakeSystem make);
-// Returns true if the simulator tests your own system (see set_system()), and false if it tests
-// Tally.
+// Returns true if the simulator is testing a user's own system instead of Tally.
 bool has_own_system();
 // Creates the adapter that connects the system under test to the simulator. The result is:
 // - your own adapter, if you have called set_system();

@@ -20,9 +20,10 @@ std::span<const PageFile> page_files();
 // REQUIRES: the file exists.
 std::string_view page_file(std::string_view name);
 
-// Returns an HTML page up to the end of its <head>, including shared.css and the CSS file `style`.
-// - `title` need not be escaped.
-// - `is_served` allows the page to send requests to its own server, as the debugger does.
+// Builds the beginning of an HTML page, including the whole <head>.
+// - `title` is plain text, which this function escapes.
+// - `style` is a CSS file to embed, in addition to shared.css.
+// - `is_served` lets the page send requests to the web server that it came from.
 std::string page_head(std::string_view title, std::string_view style, bool is_served = false);
 
 // Escapes text for use in HTML, both between tags and in attributes. Control characters are

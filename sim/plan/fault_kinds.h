@@ -15,9 +15,7 @@
 
 namespace tally::sim {
 
-// A group of related kinds of faults. A random run switches each group on or off as a whole, by
-// chance. The exception is kMembers, which is on whenever the run has spare nodes that can join the
-// cluster.
+// A category of faults, such as network faults. Each random run enables some of these categories.
 enum class FaultGroup : uint8_t {
   kNetwork,   // links between nodes are cut
   kProcess,   // nodes crash or pause, or an operator sends them a command
@@ -68,9 +66,8 @@ struct FaultTraits {
 
 const FaultTraits& traits_of(FaultKind kind);
 
-// Returns true if faults of this kind use the optional field `name` of the message Fault. For
-// example, FLAP uses `period_ms`. Returns false for the fields that all kinds share, such as
-// `trigger`.
+// Besides the fields that all faults share, each kind of fault may have extra fields. For example,
+// a slow disk has "factor". Returns true if `name` is an extra field of `kind`.
 bool has_field(FaultKind kind, std::string_view name);
 
 }  // namespace tally::sim

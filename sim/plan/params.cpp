@@ -55,8 +55,8 @@ void draw_raft(const Swarm& swarm, Params::Raft& raft) {
   raft.set_waiting_requests(swarm.one_of("raft.waiting_requests", {3, 100, 10000, 10000}));
   raft.set_request_timeout_ms(election_ms * swarm.one_of("raft.request_timeout_ms", {1, 3, 10}));
   raft.set_grouping_us(swarm.one_of("raft.grouping_us", {0, 0, 0, 20, 500, 5000}));
-  // A log entry takes about 30 bytes. So these values range from a snapshot after every entry to a
-  // limit that the log never reaches.
+  // Choose how much the log may grow between snapshots: from 30 bytes (about one entry) to a size
+  // that it never reaches.
   raft.set_snapshot_bytes(
       swarm.one_of("raft.snapshot_bytes", {30, 90, 1000, 10000, 1'000'000'000}));
   raft.set_snapshot_interval_ms(election_ms *
@@ -91,8 +91,9 @@ void draw_network(const Swarm& swarm, int64_t election_ms, Params::Network& netw
 
 void draw_disk(const Swarm& swarm, int64_t election_ms, Params::Disk& disk) {
   disk.set_segment_bytes(swarm.one_of("disk.segment_bytes", {1024, 4096, 16384, 65536}));
-  // Small log segments need a fast disk, because a write syncs its segments one by one. If that
-  // took longer than an election timeout, leaders would keep stepping down even without faults.
+  // A large write can span many small log files, and each file needs its own sync. If that takes
+  // longer than an election timeout, the leader steps down. So the smaller the files, the faster
+  // the disk must be.
   const int64_t calls_per_election_min = 100 * 1024 / disk.segment_bytes();
   const int64_t worst_us =
       election_ms * 1000 /
@@ -156,9 +157,8 @@ void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& wo
   workload.set_records(false);
 }
 
-// Estimates how many log entries the cluster can commit during a run without faults. The estimate
-// limits the number of client requests. More requests would overload the cluster, so that nobody
-// would get an answer and the run would test little.
+// Estimates how many log entries the cluster can commit in a run without faults. We use this to
+// avoid overloading the cluster with client requests.
 int64_t entry_capacity(const Params& params) {
   const auto& raft = params.raft();
   const int64_t per_append = raft.append_bytes() == 1 ? 1 : raft.append_entries();
@@ -175,8 +175,8 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
   // faults often overlap, and long in others, so that they rarely do.
   faults.set_interval_ms(
       std::max(3 * election_ms, length_ms / swarm.one_of("faults.interval_ms", {1, 2, 3})));
-  // Leave 15 election timeouts without faults at the start of the run, at its end, or both. This
-  // gives the cluster time to commit entries. A run without any commits would test very little.
+  // Choose when the cluster gets a break from faults, so that it can commit entries: 1 = at the
+  // start of the run, 2 = at the end, 3 = both.
   const int64_t calm = swarm.between("faults.calm", 1, 3);
   faults.set_calm_start_ms((calm & 1) != 0 ? 15 * election_ms : 0);
   faults.set_calm_end_ms((calm & 2) != 0 ? 15 * election_ms : 0);
@@ -202,8 +202,8 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
     reflection->SetInt64(&faults, field, drawn ? swarm.one_of(path, {0, 1, 1, 4}) : 0);
   }
   faults.set_damage_majority(0);
-  // Choose the percentage of faults that are triggered by an event in a node, such as its election.
-  // The other faults begin at random times. In half of the runs, the percentage is 0.
+  // An "aimed" fault begins at a certain event, such as an election, instead of at a random time.
+  // Choose what percentage of the faults is aimed.
   faults.set_aimed_percent(swarm.one_of("faults.aimed_percent", {0, 0, 40, 80}));
   // Make sure that each enabled category, such as network faults, has at least one fault that can
   // occur. The random weights chosen above could all be 0, and a fault with weight 0 never occurs.
@@ -213,9 +213,8 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
   if (disk) faults.set_sync_fails(faults.sync_fails() + 1);
 }
 
-// Random faults hardly ever create certain dangerous situations, such as several leaders in a row
-// being cut off right after their election. So in about one run in five, this function replaces the
-// random mix of faults with a "theme": a few kinds of faults that provoke one such situation.
+// In about one run in five, replaces the random mix of faults with a "theme": a few faults chosen
+// to provoke one rare, dangerous situation.
 void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   enum Theme : int64_t { kNoTheme, kLeadersFall, kLateFollowers };
   const int64_t theme =
@@ -244,9 +243,8 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   faults.set_transfer(1);
   faults.set_aimed_percent(50);
   Params::Raft& raft = *params.mutable_raft();
-  // Turn off automatic snapshots, so that a node compacts its log only when a TAKE_SNAPSHOT fault
-  // hits it. Then one leader may have to send a snapshot, while the next leader still has the old
-  // log entries. That is the case we want to test.
+  // Turn off automatic snapshots, because they would make all nodes discard their old log entries.
+  // This test needs a new leader that still has them.
   raft.set_snapshot_bytes(1'000'000'000);
   raft.set_snapshot_interval_ms(100'000 * election_ms);
   raft.set_kept_log_bytes(0);
@@ -331,9 +329,8 @@ Params draw_params(uint64_t seed) {
   // pauses if a single pause would take more than a tenth of the run.
   const int64_t idle_ms = 2 * params.workload().session_timeout_ms();
   if (idle_ms * 10 > params.duration_ms()) params.mutable_workload()->set_idle_percent(0);
-  // Decide roughly how many operations the clients should begin during the run, and compute their
-  // pauses between operations from this number. The real number can be lower, because clients also
-  // spend time waiting for answers.
+  // Choose roughly how many operations the clients should send in this run. The pauses between
+  // their operations are computed from this number.
   auto& workload = *params.mutable_workload();
   const int64_t operations = std::clamp<int64_t>(
       entry_capacity(params) / 3, 20, swarm.one_of("workload.think_us_max", {400, 1000, 2500}));
@@ -346,8 +343,8 @@ Params draw_params(uint64_t seed) {
                3 * params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
   draw_faults(swarm, election_ms, params.nodes(), *params.mutable_faults());
   draw_theme(swarm, election_ms, params);
-  // Turn leases off if clocks can jump. A leader with a lease trusts its clock, so after a jump it
-  // could return stale values and fail the run without any bug.
+  // Leader leases are only safe if clocks do not jump. So disable them in runs with clock jumps, or
+  // correct code could fail the test.
   if (params.faults().clock_jump() > 0) params.mutable_raft()->set_lease_ms(0);
   // If the run has spare nodes that can join the group, allow two more kinds of faults:
   // - An administrator changes the members of the group.
@@ -380,9 +377,8 @@ void fit_to_larger_state(Params& params) {
   constexpr int64_t kBytesOfTenEntries = 300;
   Params::Raft& raft = *params.mutable_raft();
   if (raft.snapshot_piece_bytes() > 1) return;
-  // The simulator reports a run as hung if it takes too many events. In this run, snapshots are
-  // sent in tiny pieces, so each snapshot costs many events. To stay below the limit, take
-  // snapshots less often.
+  // Sending a snapshot in tiny pieces takes many simulator events. Take snapshots less often, or
+  // the run could exceed its event limit.
   raft.set_snapshot_bytes(std::max(raft.snapshot_bytes(), kBytesOfTenEntries));
 }
 

@@ -11,8 +11,8 @@
 namespace tally::sim {
 namespace {
 
-// The properties of a fault that are chosen at random, such as its kind and its duration. Passing
-// one of these values to draw() gives each property its own, independent random number.
+// The properties of a fault that are chosen at random, such as its kind and its duration. Each
+// property gets its own random number.
 enum class Aspect : uint64_t {
   kGap,
   kKind,
@@ -37,14 +37,12 @@ enum class Aspect : uint64_t {
   kAtWorst,
 };
 
-// draw_healed() gets its random numbers by hashing the seed with a key. The keys 0, 1, 2, ... are
-// taken, one for each node. This extra key is for the decision whether to restore all nodes at the
-// end of the run. Any unused number would do.
+// An arbitrary id for the random decision whether to restart all nodes at the end of a run. It must
+// differ from the per-node ids 0, 1, 2, ...
 constexpr int64_t kAllHealedKey = 1000;
 
-// Makes the random choices for a run's faults. With an ordinary random generator, one extra choice
-// for fault 1 would change all later faults. This class avoids that by computing each choice from
-// the seed and the fault's number. Its methods take that number as `entry`, counted from 1.
+// Makes the random choices for a run's faults. If all faults shared one random generator, changing
+// one fault would change all later ones. So each fault gets its own, independent random numbers.
 class Drawer {
  public:
   Drawer(uint64_t seed, const Params& params) : seed_(seed), params_(params) {}
@@ -74,8 +72,8 @@ class Drawer {
     return PARTITION;
   }
 
-  // Some faults simulate an administrator who repeats a request, for example to change the members.
-  // Returns a random time between two repetitions, for use as Fault::period_ms.
+  // Chooses at random how many milliseconds a repeating fault waits between its actions, for
+  // example between two leadership transfers.
   int64_t period_ms(uint64_t entry) const {
     return between(entry, Aspect::kPeriod, params_.raft().heartbeat_ms(),
                    2 * params_.raft().election_timeout_ms());
@@ -172,9 +170,8 @@ void fill(const Drawer& drawer, uint64_t entry, const Params& params, Fault& fau
     case OLD_COPY:
     case TAKE_SNAPSHOT: drawer.target_one(entry, fault); break;
     case TRANSFER:
-      // A TRANSFER fault asks the leader to hand leadership over to another node. Two thirds of
-      // these faults ask once. The others ask repeatedly, and take turns among several nodes as the
-      // proposed new leader.
+      // In two cases out of three, request a single leadership transfer. Otherwise, keep passing
+      // the leadership around among a random set of nodes.
       if (drawer.between(entry, Aspect::kAmount, 1, 3) > 1) {
         drawer.target_one(entry, fault);
       } else {
@@ -191,8 +188,8 @@ void fill(const Drawer& drawer, uint64_t entry, const Params& params, Fault& fau
       fault.set_period_ms(drawer.period_ms(entry));
       break;
     case FALSE_ALARM:
-      // Choose the target, a running node that is falsely reported as dead. Then choose the peers
-      // that get this report: one node in half of the cases, and otherwise a random set of nodes.
+      // Choose the node that is falsely reported as dead. Then, if there are other nodes, choose
+      // which of them get this report.
       drawer.target_one(entry, fault);
       if (alone) break;
       if (drawer.between(entry, Aspect::kAmount, 0, 1) == 0) {
@@ -268,9 +265,8 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   }
   const auto possible_count = static_cast<int64_t>(NoteKind::impossible_term);
   auto kind = static_cast<NoteKind>(drawer.between(entry, Aspect::kNote, 0, possible_count - 1));
-  // If the run has spare nodes that can join the group, make a third of these faults wait for a
-  // membership change to begin or end. Those moments are important to test, but a uniform choice
-  // among all events rarely picks them.
+  // If the run has spare nodes, then one time in three, trigger the fault when a membership change
+  // begins or ends. These moments are otherwise rarely tested.
   if (params.spares() > 0 && drawer.between(entry, Aspect::kAtChange, 1, 3) == 1) {
     const bool begins = drawer.between(entry, Aspect::kNote, 0, 1) == 0;
     kind = begins ? NoteKind::members_change_begun : NoteKind::members_changed;
@@ -320,7 +316,8 @@ std::vector<Fault> draw_plan(uint64_t seed, const Params& params) {
 }
 
 bool is_certain(const Fault& fault, const Params& params) {
-  // A fault that waits for a condition may never begin.
+  // Only a fault with a fixed start time is sure to happen. Any other fault could wait forever for
+  // its trigger.
   if (!fault.trigger().has_at_ms()) return false;
   const FaultTraits& traits = traits_of(fault.kind());
   if (params.nodes() - params.spares() < traits.nodes_min) return false;
@@ -362,9 +359,8 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   const auto bits = [&](int64_t key) {
     return draw(seed, static_cast<uint64_t>(Stream::kPhase), static_cast<uint64_t>(key));
   };
-  // At the end of the run, the simulator heals (restarts and reconnects) some or all nodes, to test
-  // that a majority is enough to recover. To choose them, put all nodes in a random order, and take
-  // the first `count`.
+  // Put the nodes in a random order, so that we can pick a random majority from the front of the
+  // list.
   std::vector<std::pair<uint64_t, int64_t>> drawn;
   for (int64_t node = 1; node <= params.nodes(); ++node) drawn.emplace_back(bits(node - 1), node);
   std::sort(drawn.begin(), drawn.end());
@@ -404,7 +400,8 @@ void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
       for (Target& target : *side) {
         if (target.role() != RANDOM_FOLLOWER || target.has_pick()) continue;
         const int64_t last = std::max<int64_t>(0, params.nodes() - 2);
-        // Choose now, so that no random choice is needed during the run.
+        // Choose now which follower the fault will hit, so that the run itself needs no random
+        // choice.
         target.set_pick(drawer.between(static_cast<uint64_t>(fault.id()), Aspect::kPick, 0, last));
       }
     }

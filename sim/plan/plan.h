@@ -45,8 +45,8 @@ inline constexpr FaultKind kLastDrawnKind = FALSE_ALARM;
 // REQUIRES: repeat_error(fault) is empty.
 std::vector<Fault> without_repeats(const Fault& fault);
 
-// Chooses a follower for each RANDOM_FOLLOWER target in the plan, and stores the choice in
-// Target::pick. Keeps any pick that is already set.
+// A fault can target a random follower instead of a specific node. This function makes that random
+// choice before the run, and stores it in the plan. Existing choices are kept.
 void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
 // Chooses the nodes to heal (restart and reconnect) at the end of a run: either all nodes, or a

@@ -116,8 +116,8 @@ std::string unused_field(const Fault& fault) {
   return {};
 }
 
-// Returns true if the two roles always have a node in common, such as LEADER and LEADER_MAJORITY. A
-// fault cannot name both roles, because it would then name the same node twice.
+// A role, such as LEADER, selects the nodes that a fault hits. Returns true if `a` and `b` are sure
+// to select a common node.
 bool overlap(Role a, Role b) {
   const auto has_leader = [](Role role) {
     return role == LEADER || role == LEADER_MAJORITY || role == LEADER_MINORITY;
@@ -145,8 +145,8 @@ PlanError role_error(const Fault& fault, const std::string& field, Role role,
   return {};
 }
 
-// Returns true if the fault tries to cut its targets off from the other nodes, although every node
-// is a target. Such a fault would have no effect.
+// A network fault usually separates its target nodes from all other nodes. If every node is a
+// target, there is nobody to separate them from. Returns true for such a useless fault.
 bool leaves_nobody(const Fault& fault, const std::set<int64_t>& nodes, const Params& params) {
   const FaultKind kind = fault.kind();
   const FaultScope scope = traits_of(kind).scope;

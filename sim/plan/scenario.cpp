@@ -340,8 +340,8 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
                              ScenarioPart* culprit) {
   Scenario plain = scenario;
   plain.clear_varied();
-  // Check the scenario without the --set options first. They could hide an invalid value in the
-  // file, and vary() would then compute with that value.
+  // Validate the scenario twice: without and with the --set options. It must be valid on its own,
+  // because we make our random changes before applying the options.
   std::string error = make_run_spec(plain, seed, {}, spec, culprit);
   if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;
@@ -350,8 +350,8 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
     return "a scenario can be varied only if it has neither `swarm` nor `expect`, and runs a "
            "single group of Tally nodes";
   }
-  // The random changes to the scenario may conflict with other settings, such as the user's --set
-  // options. In that case, run the scenario unchanged.
+  // Make random changes to the scenario. If the result is invalid, for example because it conflicts
+  // with a --set option, keep the original.
   RunSpec varied;
   if (make_run_spec(vary(plain, seed), seed, assignments, varied).empty()) {
     spec = std::move(varied);
@@ -376,8 +376,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   // - The user named no scenario. Then one seed in four gives a variation.
   if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
-    // Use the randomly changed scenario only if it is compatible with the --set options, and the
-    // system under test is a single Tally group. Otherwise, continue below with a fully random run.
+    // Fall back to a fully random run if this variation is invalid with the user's options, or if
+    // we are not testing a single Tally group.
     if (make_run_spec(variation, seed, assignments, spec).empty() &&
         make_system(spec.params) == nullptr) {
       spec.begins_like = variation.name();
@@ -424,8 +424,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   spec.plan = draw_plan(seed, spec.params);
   make_certain(seed, spec.params, spec.plan);
   if (system != nullptr) fit_plan(*system, spec.plan);
-  // For each fault in spec.plan, the position of the scenario's `fault` block that it came from, or
-  // 0 for a random fault. An error message uses this position to point to the right block.
+  // For each fault in the plan, its index in the scenario's list of faults, for use in error
+  // messages. Randomly generated faults get 0.
   std::vector<int> places(spec.plan.size(), 0);
   PlanError wrong;
   for (int place = 0; place < scenario.fault_size(); ++place) {

@@ -21,8 +21,8 @@ struct ScenarioPart {
   // If the error is in a list, this is the index of the wrong element, counted from 0. For example,
   // `field` "fault" with `index` 2 means the third fault. -1 if the error is not in a list.
   int index = -1;
-  // The exact place of the error within `field`. For example, if a fault has a wrong start time,
-  // `field` is "fault" and `path` is "trigger.at_ms". See TextPlaces::of().
+  // The nested field that contains the error. For example, "trigger.at_ms" if a fault has a wrong
+  // start time.
   std::string path;
 };
 
@@ -45,23 +45,19 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 // string if no position is known.
 std::string place_of(const ScenarioPart& part, const TextPlaces& places);
 
-// Returns the default scenario for make_run_spec(), which is used if the user names no scenario
-// file. With this scenario, most runs are fully random. The remaining runs are slightly changed
-// copies of the files in scenarios/ (see sim/plan/variations.h).
+// Returns the default scenario, in which the seed chooses everything. Three runs in four are fully
+// random. The fourth takes a file from scenarios/ and changes it slightly.
 Scenario swarm_scenario();
-// Returns the scenario for the option `--scenario like:all`, which means "runs that are like any of
-// the scenario files". Each such run takes a random file from scenarios/, and makes small random
-// changes to its times, parameters and faults.
+// Returns the scenario for `--scenario like:all`. Each of its runs picks a random file from
+// scenarios/ and changes it slightly.
 Scenario all_variations();
 
-// Checks whether the run did what the scenario expects, and updates the verdict in `result`. If an
-// expectation is not met, the run fails, and the failed check is reported as "expectation". If the
-// scenario expects a rule to be broken and this happens, the run passes.
+// Decides whether the run passes, by comparing `result` with the scenario's expectations. An unmet
+// expectation turns a pass into a failure, and an expected failure counts as a pass.
 void apply_expectations(const Scenario& scenario, RunResult& result);
 
-// Returns a scenario that repeats the run described by `spec`. The scenario lists the seed, all
-// parameters, all faults, and the nodes to restart and reconnect at the end. Everything else, such
-// as message delays, is computed from the seed.
+// Returns a scenario that reproduces the run `spec` exactly. It lists the seed, all parameters and
+// all faults explicitly.
 Scenario spelled_out(const RunSpec& spec);
 // Converts the scenario to text that parse_scenario() can read.
 std::string scenario_text(const Scenario& scenario);

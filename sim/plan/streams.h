@@ -13,11 +13,9 @@ namespace tally::sim {
 // Never change or reuse a number, or old seeds would give different runs. Add new streams at the
 // end.
 enum class Stream : uint64_t {
-  // The stream of random numbers for choosing the parameters of a run. A parameter's value is
-  // computed from the seed and the parameter's name, such as "raft.heartbeat_ms".
+  // Random numbers for choosing the parameters of a run, such as the heartbeat interval.
   kParam = 1,
-  // Random numbers for choosing the faults of a run. Each property of a fault, such as its kind or
-  // its duration, gets its own random number.
+  // Random numbers for planning the faults of a run: which faults happen, when, and for how long.
   kPlan = 2,
   // The stream of random numbers for the network. It decides how long each message takes, and
   // whether the message is lost, duplicated or corrupted. NetworkAspect lists these decisions.
@@ -43,18 +41,17 @@ enum class Stream : uint64_t {
   // Each time a node starts, it gets a new random number from here. The node uses this number to
   // build its request ids, so that they differ from the ids that it used before the restart.
   kIncarnation = 10,
-  // The stream of random numbers for choosing which nodes the simulator restarts and reconnects at
-  // the end of a run (see draw_healed()). Some runs bring back only a quorum, to test that this is
-  // enough.
+  // Random numbers for choosing which nodes are restarted and reconnected at the end of a run, to
+  // test that the cluster recovers.
   kPhase = 11,
   // The stream of random numbers that decides whether a client notices a node's crash immediately.
   // This is decided separately for each client and each crash.
   kCrash = 12,
-  // The stream of random numbers that decides whether the run is based on a scenario file, and if
-  // so, how the run differs from that file (see sim/plan/variations.h).
+  // Random numbers for creating variations of the hand-written test scenarios, for example by
+  // making a crash happen a little later (see sim/plan/variations.h).
   kVariation = 13,
-  // The stream of random numbers for the priorities of the nodes, which are chosen again at regular
-  // intervals. A leader hands leadership over to a node with a higher priority.
+  // Random numbers for changing the nodes' priorities during a run. This tests that a leader hands
+  // leadership over to a node with a higher priority.
   kPriority = 14,
   // An operator can change the limits of a running node, such as the maximum number of open
   // sessions. The simulator imitates this at regular intervals, and uses these random numbers to

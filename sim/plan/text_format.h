@@ -26,8 +26,8 @@ class TextPlaces {
   // - of("fault.target") means of("fault[0].target[0]").
   // - of("fault.target", 2) means of("fault[0].target[2]").
   std::string of(std::string_view path, int index = 0) const;
-  // Returns a TextPlaces that finds the fields nested inside `field`. For example,
-  // inside("target").of("node") is the same as of("target.node").
+  // Works like changing into a subdirectory: the returned object looks up names inside `field`. So
+  // inside("target").of("node") finds the field "target.node".
   TextPlaces inside(std::string_view field) const;
 
  private:

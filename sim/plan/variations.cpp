@@ -19,9 +19,8 @@ namespace {
 // run that follows a scenario file with small random changes (see variations.h).
 constexpr uint64_t kSeedsPerVariation = 4;
 
-// Says which decision a random number is for, such as which scenario file to run. Each random
-// number is a hash of the seed and one of these values. If two decisions used the same value, they
-// would get the same number, and would not be independent.
+// This file makes many random decisions from a single seed. The decisions must be independent of
+// each other. So each decision has its own value in this enum, which is hashed with the seed.
 enum class Aspect : uint64_t {
   kIsVariation,
   kWhich,
@@ -58,8 +57,8 @@ class VariationDrawer {
 
  private:
   const uint64_t seed_;
-  // Counts the calls to changed(). Each random number is a hash of the seed and this count. Without
-  // the count, every call would get the same random number.
+  // How often changed() has been called. This count is mixed into the seed, so that each call gets
+  // a different random number.
   uint64_t times_ = 0;
 };
 
@@ -71,9 +70,9 @@ void change_times(VariationDrawer& drawer, Fault& fault) {
   if (fault.by_ms() > 1) fault.set_by_ms(drawer.changed(fault.by_ms()));
 }
 
-// Copies the clients' behaviour, such as how often they use idempotency keys, from the random
-// parameters `drawn` to `params`. The number of clients and their speed are not copied, because the
-// scenario's faults may depend on them.
+// `drawn` holds random parameters. This function copies the ones about client behaviour into
+// `params`. It leaves out the number of clients and their speed, because a scenario may work only
+// with a certain load.
 void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params) {
   const Params::Workload& from = drawn.workload();
   Params::Workload& to = *params.mutable_workload();
@@ -93,9 +92,8 @@ void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params
   // the client would then get no answers at all.
 }
 
-// A scenario file sets only some parameters. This function returns values for the rest, starting
-// from the defaults. Half of the runs get random sizes for messages and disk writes. Some runs also
-// get random client behaviour. The random values are copied from `drawn`.
+// Chooses values for the parameters that the scenario leaves open. Client behaviour and batch sizes
+// are sometimes random (taken from `drawn`). Everything else gets its default value.
 Params open_params(const VariationDrawer& drawer, const Params& drawn, const Scenario& scenario) {
   Params params = calm_params();
   const Params::Raft& given = scenario.params().raft();
@@ -116,9 +114,8 @@ Params open_params(const VariationDrawer& drawer, const Params& drawn, const Sce
   return params;
 }
 
-// `drawn` holds randomly chosen parameters. This function copies some of them, such as the rate of
-// lost messages, into `params`. It never changes timeouts, because the scenario's faults are timed
-// to fit them.
+// Copies some random settings, such as the message loss rate, from `drawn` to `params`. Timeouts
+// stay unchanged, because the scenario's timing depends on them.
 void change_params(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   // Replace the scenario's limit on the number of events. That limit is too low once
   // add_random_faults() has added more faults to the run.
@@ -139,8 +136,8 @@ void change_params(const VariationDrawer& drawer, const Params& drawn, Params& p
 // the cluster can commit entries. A run without commits would test very little.
 constexpr int64_t kCalmTimeouts = 15;
 
-// Changes `params` so that random faults begin at a random moment, in addition to the scenario's
-// own faults.
+// Changes `params` so that the run gets random faults on top of the scenario's own, starting at a
+// random time.
 void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   const int64_t election_ms = params.raft().election_timeout_ms();
   const int64_t middle_ms = drawer.between(Aspect::kMiddle, 0, params.duration_ms() - 1);
@@ -160,9 +157,8 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   // How long the random faults go on.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
-  // The random gap before a fault is at most twice the average interval. So limiting the interval
-  // to a quarter of `rest_ms` ensures that the first fault begins within the first half of
-  // `rest_ms`.
+  // Limit the average time between faults, so that at least one random fault happens well before
+  // the run ends.
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
   faults.set_calm_start_ms(middle_ms);
@@ -183,13 +179,12 @@ void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   if (trigger.has_when()) {
     const int64_t deadline_ms = trigger.has_deadline_ms() ? trigger.deadline_ms() : calm_from_ms;
     trigger.set_deadline_ms(std::max(trigger.from_ms(), std::min(deadline_ms, calm_from_ms)));
-    // This fault waits for a condition, so it may begin late and reach into the quiet period at the
-    // end of the run. Limit the fault to half the length of that period, which leaves the cluster
-    // the other half to commit entries.
+    // This fault may start just as the final calm period begins. Let it last only half of that
+    // period, so that the cluster still has time to commit entries.
     length_ms = kCalmTimeouts / 2 * election_ms;
   }
-  // Make the fault last at most `length_ms`. This includes a fault with no duration set, because a
-  // crash without one would leave the node down for ever.
+  // Shorten the fault to `length_ms` if it would last longer. A missing duration means that there
+  // is no time limit.
   if (!fault.has_duration_ms() || fault.duration_ms() > length_ms) fault.set_duration_ms(length_ms);
 }
 

@@ -31,8 +31,8 @@ bool parse_marks(std::string_view text, std::vector<uint16_t>& marks) {
   return true;
 }
 
-// Saves `marks` as text in `capsule`, the record of a failing run. `marks` holds one 16-bit hash
-// per event. Each hash is written as four hexadecimal digits, with kMarksPerLine hashes per line.
+// Writes the 16-bit hashes in `marks` to `capsule` as text: four hex digits per hash, and
+// kMarksPerLine hashes per line.
 void print_marks(const google::protobuf::RepeatedField<uint32_t>& marks, Capsule& capsule) {
   for (int i = 0; i < marks.size(); ++i) {
     if (i % static_cast<int>(kMarksPerLine) == 0) capsule.add_marks();
@@ -195,7 +195,9 @@ Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
     return trail.checkpoints[number * (interval / trail.interval) - 1];
   };
   uint64_t comparable = 0;
-  // The checkpoints line up only if the shorter interval divides the longer one.
+  // Runs `a` and `b` each saved a hash every `interval` events, but their intervals may differ. We
+  // can compare only hashes that were taken at the same event. So one interval must be a multiple
+  // of the other.
   if (a.interval > 0 && b.interval > 0 && interval % a.interval == 0 &&
       interval % b.interval == 0) {
     comparable = std::min(a.checkpoints.size() / (interval / a.interval),
@@ -228,11 +230,11 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Part
   // The replay did not repeat the recorded failure, but it did not pass either. It found a
   // different failure, or it ended without a clear verdict.
   if (result.verdict != RunResult::Verdict::kOk) return ReplayOutcome::kDiverged;
-  // The number of the event at which the recorded run's first fault began, or 0 if none began.
+  // The event at which the first fault, such as a crash, began in the original run. 0 if that run
+  // had no faults.
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());
-  // The replay passed. This shows that the bug is fixed only if the replay matched the recorded run
-  // until the first fault. Otherwise, the replay may simply have missed the bug. If the recorded
-  // run had no faults, `first_fault` is 0, so any passing replay counts as a fix.
+  // If the replay differed from the original run even before the first fault, it tested something
+  // else. Its success then does not prove that the bug is fixed.
   const bool another_run = !parting.same && parting.first <= first_fault;
   return another_run ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
 }

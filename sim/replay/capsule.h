@@ -1,8 +1,5 @@
-// Writes and reads capsules. A capsule is a text file with everything that is needed to repeat one
-// failing run: its parameters, its faults, and the nodes that the simulator heals at the end.
-//
-// A capsule also records how the run failed, and hashes of its events. judge_replay() uses these to
-// check whether a repeated run has the same events and the same failure.
+// Reads and writes capsules. A capsule is a text file with everything that is needed to repeat a
+// failing run, and to check that it fails in the same way.
 #pragma once
 
 #include <cstdint>
@@ -82,10 +79,8 @@ DigestTrail trail_of(const RunResult& result);
 enum class ReplayOutcome : uint8_t {
   kReproduced,  // the run fails with the same fingerprint, even if its digest differs
   kGone,        // the run is ok, and was identical to the recorded run until the first fault
-  // We cannot tell whether the bug is fixed, for one of these reasons:
-  // - The replay failed, but with a different failure.
-  // - The replay ended without a clear verdict.
-  // - The replay passed, but it stopped matching the recorded run even before the first fault.
+  // The replay went a different way than the original run, so it neither shows the bug nor proves
+  // that the bug is fixed.
   kDiverged,
 };
 // Compares `result`, which comes from repeating a failed run, with `capsule`, the saved record of

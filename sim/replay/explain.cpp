@@ -47,14 +47,15 @@ constexpr Promise kPromises[] = {
     {"check", "the invariants that the code states about itself hold"},
 };
 
-// Returns true if the check with the name `oracle` looks at how the run ended. Returns false if the
-// check looks at individual events or requests.
+// Most checks fail because of one particular event or request. A few instead look at the state at
+// the end of the run. Returns true if `oracle` names one of those.
 bool is_about_the_end(const std::string& oracle) {
   return oracle == "liveness" || oracle == "convergence" || oracle == "hang";
 }
 
-// Returns the text to search for in the trace to find this operation, such as "get c0". With
-// `any_delta`, the text matches every increment of the counter, whatever its amount.
+// To find an operation in the trace, we search for a text such as "increment c0 by 5". This
+// function builds that text. With `any_delta`, it leaves out the 5, so that all increments of c0
+// match.
 std::string request_words(const Operation& operation, bool any_delta) {
   if (operation.kind == Operation::Kind::kGet) return "get " + operation.counter;
   const std::string increment = "increment " + operation.counter + " by ";
@@ -81,9 +82,9 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
   const LogIndex entry = result.violation->entry;
   const std::string& oracle = result.violation->oracle;
-  // If a client got a wrong answer, such as a read that missed a log entry, it helps to show when
-  // that entry was committed. So continue only if the violation names an entry, and comes from one
-  // of the two checks of such answers, "witness" and "reads".
+  // The checks "witness" and "reads" find wrong answers to clients. To explain such an answer, we
+  // show when its log entry was committed. For other checks, or without an entry, there is nothing
+  // to show.
   if (entry == LogIndex(0) || (oracle != "witness" && oracle != "reads")) return nullptr;
   const std::vector<Story::NodeState>& states = story.node_states();
   const auto commit =
@@ -92,8 +93,8 @@ const Story::NodeState* commit_of_entry(const RunResult& result, const Story& st
   return commit == states.end() ? nullptr : &*commit;
 }
 
-// Returns the events that show the violation itself, such as the requests with wrong answers. The
-// explanation consists of these events and of everything that led to them.
+// To explain a violation, we start from its symptoms, such as a wrong answer to a client, and trace
+// back their causes. This function returns the events to start from.
 std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
   const Violation& violation = *result.violation;
   std::vector<uint64_t> events;
@@ -150,9 +151,8 @@ std::vector<Named> named_requests(const RunResult& result, const std::vector<Sto
     Named one{request.words, request.invoke_ns, INT64_MAX};
     if (result.violation->oracle != "exactly-once") {
       one.to_ns = request.return_ns.value_or(INT64_MAX);
-      // We find this request in the trace by searching for a text such as "get c0", but other
-      // requests may match too. So find the line where the client first sends the request, and add
-      // that line's session and sequence number to the text.
+      // Find the trace line in which the client first sent this request. That line includes the
+      // session and sequence number, which let us tell this request from similar ones.
       const std::string client = fmt::format("client {}", request.client);
       for (const Story::Line& line : past) {
         const size_t at = line.text.find(one.words);
@@ -194,7 +194,8 @@ bool tells_end_of_leadership(const Story::Line& line) {
 // Returns true if the line is important enough to be shown even if it lies long before the
 // violation.
 bool is_landmark(const std::vector<Named>& named, const Story::Line& line) {
-  // "phase" lines describe the end of the run, when the simulator checks that the nodes recover.
+  // The important lines are those about faults, the run's final recovery phase, elections, leaders
+  // stepping down, and requests involved in the violation.
   return line.who == "fault" || line.who == "phase" || tells_election(line) ||
          tells_end_of_leadership(line) || is_named(named, line);
 }
@@ -236,9 +237,9 @@ using Deeds = std::map<std::pair<std::string, std::string>, int>;
 // If a node does the same thing again and again, `explain` prints only this many lines about it.
 constexpr int kTold = 2;
 
-// Returns true if a trace line says nothing new: its node or client has already done each action in
-// the line, such as voting, at least kTold times. `deeds` counts the actions seen so far, and this
-// function updates it.
+// A node may do the same thing again and again, such as starting elections. This function counts
+// such actions in `deeds`. It returns true if `line` contains only actions that we have already
+// seen often enough.
 bool is_repeat(const Story::Line& line, Deeds& deeds) {
   // A trace line has the form "cause -> action; action".
   constexpr std::string_view kArrow = " -> ";
@@ -259,9 +260,8 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
 // starts again after each fault or change of leadership.
 bool is_exact_repeat(const std::vector<Named>& named, const Story::Line& line, Deeds& deeds) {
   if (is_landmark({}, line)) deeds.clear();
-  // Count how often this line has appeared. Lines about a request that played a part in the failure
-  // are counted separately. Otherwise, earlier harmless lines with the same text could cause them
-  // to be hidden.
+  // We show identical lines only kTold times. But a request involved in the failure may look just
+  // like earlier, harmless requests. Count its lines separately, so that they are still shown.
   return ++deeds[{is_named(named, line) ? "involved " + line.who : line.who, line.text}] > kTold;
 }
 
@@ -301,8 +301,8 @@ std::vector<bool> told_landmarks(const std::vector<Named>& named,
   size_t count = 0;
   for (size_t i = end; i-- > 0;) {
     if (!is_landmark(named, lines[i])) continue;
-    // Keep every line about a request involved in the violation. Of the other important lines, keep
-    // only the last kLandmarksMax.
+    // Always keep lines about the requests involved in the violation. Keep other important lines
+    // only up to a limit, newest first.
     told[i] = is_named(named, lines[i]) || ++count <= kLandmarksMax;
   }
   return told;
@@ -385,8 +385,8 @@ int64_t violation_ns(const RunResult& result, const Story& story) {
   if (commit != nullptr && result.violation->oracle == "witness") {
     return commit->at.time_since_epoch().count();
   }
-  // Some violations are wrong answers to clients, such as a stale read. Get the requests that show
-  // the error. The time at which the last of them ended counts as the time of the violation.
+  // A violation such as a stale read involves several client requests. It becomes visible only when
+  // the last of them ends. So use that time.
   const std::vector<InvolvedRequest> involved = involved_requests(result);
   // If the violation does not concern any client request, use the time at which the run ended,
   // because a run stops at its first violation.

@@ -24,16 +24,17 @@ std::string_view promise_of(const std::string& oracle);
 // REQUIRES: `result` contains a violation, and `story` was recorded in the same run.
 int64_t violation_ns(const RunResult& result, const Story& story);
 
-// The trace lines that tell how a run went, or how it led to a violation.
+// A short version of a run's trace, with only the lines that a person needs to understand what
+// happened.
 struct Outline {
   // The trace lines to show to the user, oldest first. Where lines were left out, there may be a
   // placeholder such as "... 12 lines in between". In a placeholder, Line::who is empty.
   std::vector<Story::Line> lines;
-  // The total number of trace lines about the events that led to the violation, including those
-  // that were left out of `lines`. 0 if there was no violation.
+  // To explain a violation, we collect all trace lines that led to it, and then shorten the list.
+  // This is the number of lines before shortening, or 0 if there was no violation.
   size_t past_count = 0;
-  // The number of trace lines that led to the violation, not counting the routine lines before the
-  // first fault (see from_first_fault() in explain.cpp). 0 if there was no violation.
+  // Most trace lines before the first fault do not help to explain a violation, so we drop them.
+  // This is the number of lines that remain, or 0 if there was no violation.
   size_t relevant_count = 0;
 };
 

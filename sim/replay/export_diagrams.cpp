@@ -45,18 +45,19 @@ VectorClock clock_at(const ClockHistory& history, VirtualTime at) {
   return next == history.begin() ? VectorClock() : std::prev(next)->second;
 }
 
-// Returns the vector clock that the caller should update for an event at the time `at`.
+// Returns the last vector clock in `history`. If that clock is older than `at`, first appends a
+// copy of it for the time `at`.
 VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
   if (history.empty()) return history[at];
   const auto newest = std::prev(history.end());
   if (newest->first >= at) return newest->second;
-  // The caller will modify the returned clock, but the clocks stored for earlier times must not
-  // change. So store a copy of the newest clock under the time `at`, and return the copy.
+  // `history` has no entry for the time `at` yet. Create one as a copy of the newest entry, because
+  // the caller will modify it and we still need the old value.
   return history.emplace_hint(history.end(), at, newest->second)->second;
 }
 
-// Returns the names of the nodes or the client that a trace line is about. The list is empty for a
-// line about the run as a whole.
+// Returns the nodes or clients that `line` is about, such as {"n1"}. Returns an empty list if the
+// line is about the whole run.
 std::vector<std::string> processes_of(const Story::Line& line, const Story& story) {
   if (is_endpoint(line.who)) return {one_word(line.who)};
   std::vector<std::string> processes;
@@ -182,8 +183,8 @@ class SequenceDiagram {
       has_arrow = true;
     }
     if (line.who.starts_with("client ")) {
-      // The diagram draws messages as arrows, and other events as text notes. A trace line about a
-      // client usually describes a message, so add a note only if that message has no arrow.
+      // If the diagram already shows the client's message as an arrow, do not repeat it as a text
+      // note.
       has_arrow |= sendings_.contains({line.who, line.at});
       if (!has_arrow) add_note(line.who, line.text);
     } else {
@@ -191,9 +192,8 @@ class SequenceDiagram {
       const size_t arrow = line.text.find(kArrow);
       const size_t end = arrow == std::string::npos ? 0 : arrow + kArrow.size();
       const std::string effects = without_losses(std::string_view(line.text).substr(end));
-      // The trace line becomes a note in the diagram. It has the form "cause -> effects", where the
-      // cause is often a received message. Leave the cause out if the diagram already shows that
-      // message as an arrow.
+      // A trace line says what a node received and what it did, as "cause -> effects". If the
+      // diagram already has an arrow for the received message, print only the effects.
       const std::string cause = has_arrow ? "" : line.text.substr(0, end);
       if (!effects.empty()) add_note(line.who, cause + effects);
     }

@@ -52,7 +52,8 @@
 namespace tally::sim {
 namespace {
 
-// Roughly the maximum number of lines in the page's summary of what led to a violation.
+// The HTML report includes an outline of the events that led to a failure. A long outline is hard
+// to read, so it is cut to about this many lines.
 constexpr size_t kOutlineCountMax = 80;
 
 // The HTML report shows at most this many events, because browsers become slow with millions of
@@ -61,8 +62,8 @@ constexpr uint64_t kEventCountMax = 200'000;
 
 int64_t us_of(VirtualTime at) { return at.time_since_epoch().count() / 1000; }
 
-// Compresses the texts of a page. Many texts differ only in their numbers, such as "term 1" and
-// "term 2", so this class stores their common pattern only once.
+// The HTML report contains many strings that differ only in their numbers, such as "term 1" and
+// "term 2". To save space, this class stores the common part only once.
 class Texts {
  public:
   // Appends `text` to `row` in compressed form. For example, "term 7" is split into the pattern
@@ -258,9 +259,8 @@ class Report {
     return states;
   }
 
-  // Returns the Raft log entries to show in the HTML report, which may cover only a part of the
-  // run. The result has the entries that nodes appended during that part, plus each node's last 100
-  // earlier ones.
+  // The HTML report may show only a part of a long run. This function returns the log entries that
+  // were appended in that part. For context, it adds each node's last 100 entries from before.
   std::vector<Story::LogEntry> drawn_log() const {
     constexpr size_t kEarlierCountMax = 100;  // for each node
     std::vector<size_t> earlier_counts(static_cast<size_t>(spec_.params.nodes()), 0);

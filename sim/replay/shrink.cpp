@@ -35,12 +35,10 @@ constexpr uint64_t kOtherSeeds = 24;
 // that is already small is quick to simulate, so it gets this many retries, which is more than
 // usual.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
-// A simplified run may miss the bug by chance, so we retry it with other seeds. This is the budget
-// for the retries, in simulated events. For example, a run of 5,000 events gets 40 retries. Runs
-// that are too long for the budget still get kOtherSeeds retries.
+// When we retry a simplified run with other seeds, all retries together should simulate about this
+// many events. So shorter runs get more retries.
 constexpr int64_t kEventsForSeeds = 200'000;
-// If a failing run stops failing after we simplify it, we retry it with other seeds. Shorter runs
-// get more retries, but never more than this.
+// The maximum number of other seeds to try when a simplified run no longer shows the bug.
 constexpr uint64_t kOtherSeedsMax = 80;
 // How many other seeds to try after removing clients. The removal changes all random choices, so
 // the run may miss the bug merely by chance.
@@ -59,8 +57,8 @@ constexpr int64_t kSmallerRunOperations = 20;
 constexpr int64_t kSmallerRunFaults = 4;
 // If a run has at least this many operations, shrinking tries to remove most of them at once.
 constexpr size_t kManyOperations = 8;
-// Skip lower_indexes() if the run has more operations than this. That function is slow, because it
-// runs one whole simulation for every number that appears in a client request.
+// lower_indexes(), one of the steps that simplify a failing run, needs many simulations. It is too
+// slow for runs with more operations than this.
 constexpr size_t kOperationsForIndexesMax = 64;
 // To make a failing run easier to simplify, all messages sent on a link within an interval of this
 // length get the same random delay. The interval must be much shorter than any timeout, so that the
@@ -160,9 +158,8 @@ class Shrinker {
 
   std::string best_text() const { return scenario_text(spelled_out(best_)); }
 
-  // Simulates `candidate`, a smaller variant of the failing run, and returns the result. Returns
-  // null if `candidate` is invalid or we are out of time. Also copies `candidate` to `completed`,
-  // and fills in missing fields there, such as fault ids.
+  // Simulates `candidate` and returns the report, or null if `candidate` is invalid or time is up.
+  // Sets `completed` to `candidate` with its missing fields filled in.
   const SeedReport* outcome(const RunSpec& candidate, RunSpec& completed) {
     const Scenario scenario = spelled_out(candidate);
     if (!make_run_spec(scenario, candidate.seed, {}, completed).empty()) return nullptr;
@@ -204,8 +201,9 @@ class Shrinker {
     return true;
   }
 
-  // Like accept(), but if `candidate` is not accepted with its own seed, also tries the seeds from
-  // 1 to `seeds`.
+  // A simplified run may miss the bug just by chance. So if `candidate` does not show the bug,
+  // retry it with up to `seeds` other seeds. Keeps the first run that shows the bug, and returns
+  // true if there is one.
   bool accept_with_any_seed(const RunSpec& candidate, uint64_t seeds) {
     if (accept(candidate)) return true;
     for (uint64_t other = 1; other <= seeds && !gave_up_; ++other) {
@@ -250,9 +248,9 @@ class Shrinker {
   bool find_smaller_run() {
     step_ = "smaller run";
     if (!is_random()) return false;
-    // Look for the same bug in many short random runs. A few hundred are usually enough. We could
-    // instead trim the original failing run one operation at a time, but that is much slower: each
-    // removal can change the rest of the run and hide the bug.
+    // A bug that appeared in a long run can usually appear in a short one too, with a lucky seed.
+    // So try a few short durations, each with hundreds of seeds. This is much faster than removing
+    // operations one by one.
     for (const int64_t timeouts : kSmallerRunTimeouts) {
       RunSpec smaller = best_;
       Params& params = smaller.params;
@@ -290,7 +288,8 @@ class Shrinker {
   void make_data(const RunRecord& record) {
     step_ = "data";
     const auto begun_count = static_cast<size_t>(record.begun_ns_size());
-    // Give a fixed start time to each fault that waited for a condition.
+    // Try to give each fault a fixed start time. For example, "crash when node 2 becomes leader"
+    // turns into "crash at 350 ms".
     for (size_t position = 0; position < std::min(begun_count, best_.plan.size()); ++position) {
       if (!best_.plan[position].trigger().has_when()) continue;
       const int64_t begun_ns = record.begun_ns(static_cast<int>(position));
@@ -310,7 +309,8 @@ class Shrinker {
       keep_within(spec, 0, end_ms);
       spec.params.set_duration_ms(end_ms);
     });
-    // Give the clients a list of operations, so that they no longer choose at random.
+    // If the clients still choose their operations at random, make them replay the recorded
+    // operations instead.
     if (best_.operations.empty() && !record.operation().empty()) {
       accept_change([&](RunSpec& spec) {
         spec.operations.assign(record.operation().begin(), record.operation().end());
@@ -324,8 +324,9 @@ class Shrinker {
     if (is_silent(best_.params.network())) return;
     const auto silent = [](RunSpec& spec) { silence(*spec.params.mutable_network()); };
     if (accept_change(silent) || hooks_.out_of_time()) return;
-    // The bug needs some of the random network errors, such as lost messages. Replace them with a
-    // fixed list of those that occurred in the run, so that later steps can remove them one by one.
+    // Without random network errors, the bug disappeared, so at least one of them matters. Record
+    // the errors and replay them from a fixed list. Later steps can then remove the unnecessary
+    // ones.
     const RunRecord record = recorded();
     accept_change([&](RunSpec& spec) {
       silent(spec);
@@ -333,21 +334,22 @@ class Shrinker {
     });
   }
 
-  // Normally, the Nth message on a link gets the Nth random delay. Removing one message therefore
-  // changes all later delays, which can hide the bug. This function tries to avoid that by giving
-  // each link one random delay per kSteadyMs interval instead.
+  // Normally, removing one message changes the random delays of all later messages, which can hide
+  // the bug. So this function tries a mode in which the delay depends on the send time, not on
+  // earlier messages.
   void steady_delays() {
     step_ = "steady delays";
     if (best_.params.steady_ms() > 0 || steady_tries_ == kSteadyTriesMax) return;
     ++steady_tries_;
     RunSpec steady = best_;
     steady.params.set_steady_ms(kSteadyMs);
-    // We have just changed how the random network delays are chosen. The timing is now different,
-    // so the old seed may no longer trigger the bug. Accept any seed that does.
+    // The run `steady` has different message delays than the original run. It may therefore miss
+    // the bug by chance. In that case, look for another seed that triggers the bug.
     accept_with_any_seed(steady, seeds_worth_trying());
   }
 
-  // Cuts as much as possible off both ends of the run, while keeping the failure.
+  // A bug often depends on only a short period of the run. This function finds that period, and
+  // removes the faults and operations before and after it.
   void cut_ends() {
     step_ = "cut";
     // Use binary search to find how early we can stop the run and still get the same failure.
@@ -387,8 +389,7 @@ class Shrinker {
     for (const ClientOperation& operation : spec.operations) {
       if (!outside(operation.at_us() / 1000)) operations.push_back(operation);
     }
-    // Never store an empty list, because that tells the clients to choose random operations. If no
-    // operation is left, keep the old list.
+    // An empty list would mean "random operations" rather than "no operations", so do not store it.
     if (!operations.empty()) spec.operations = std::move(operations);
     std::erase_if(spec.noise, [&](const NoiseEvent& noise) {
       return noise.at_us() > 0 && outside(noise.at_us() / 1000);
@@ -541,9 +542,8 @@ class Shrinker {
     return false;
   }
 
-  // Tries the smallest possible log files and very frequent snapshots. Some failures happen only
-  // after a snapshot has replaced part of the log, and these settings get there with fewer
-  // operations.
+  // Tries to make the nodes compact their logs much sooner. A bug that depends on log compaction
+  // then needs fewer operations.
   void small_log() {
     if (best_.operations.size() < kManyOperations) return;
     step_ = "small log";
@@ -579,8 +579,9 @@ class Shrinker {
     accept_with_any_seed(listed, seeds_worth_trying());
   }
 
-  // A fault may be set to begin when a certain log index is committed. Tries to remove client
-  // commands from such a run, and lowers that index by one for each removed command.
+  // Suppose that a fault begins when log entry 10 is committed. If we remove three commands, the
+  // log may never reach entry 10. So this function tries removing commands and lowering the index
+  // together, here to 7.
   void lower_awaited_commits() {
     step_ = "log indexes";
     for (size_t position = 0; position < best_.plan.size(); ++position) {
@@ -652,9 +653,8 @@ class Shrinker {
     return best_.operations.size() > kShortOperationsMax || best_.plan.size() > kShortFaultsMax;
   }
 
-  // Searches for a short run that fails in the same way as the current long run. Each short run is
-  // built from the long run's last faults and operations (see sim/replay/shrink_restage.h). The
-  // search gives up after about `event_count` simulated events.
+  // Tries random variations of just the end of the failing run, to find a short run with the same
+  // bug. Gives up after about `event_count` simulated events.
   void restage_the_end(int64_t event_count) {
     // This function tries many runs. Skip it if the failure is a hang, because each run that hangs
     // takes a long time to simulate.
@@ -688,8 +688,8 @@ class Shrinker {
     fewer_clients();
     calm_parameters();
     shorter();
-    // The three simplifications below are slow, because they try many small changes and simulate a
-    // run for each. Skip them if the run's schedule of faults and operations is still too long.
+    // The next three steps try many small changes, and each change costs one simulation. For a run
+    // with many faults and operations, that would take too long. So stop here in that case.
     if (time_points(best_).size() > kTimesMax) return;
     without_idle_stretches();
     simpler_faults();
@@ -799,8 +799,8 @@ class Shrinker {
     // The default values that will replace the run's parameters.
     Params calm = calm_params_for(best_.params);
     const auto& workload = best_.params.workload();
-    // Keep the number of clients and of parallel requests per client, because the operations are
-    // already distributed according to these numbers.
+    // Keep `clients` and `pipeline` (the parallel requests per client), because the run's list of
+    // operations was made for these values.
     calm.mutable_workload()->set_clients(workload.clients());
     calm.mutable_workload()->set_pipeline(workload.pipeline());
     // These two flags select the state machine. Do not reset them to their defaults, because the
@@ -888,8 +888,9 @@ class Shrinker {
   // Tries to shorten the run and its description.
   void shorter() {
     step_ = "healed nodes";
-    // Near the end of a run, the simulator restores some nodes to test whether they recover. Let
-    // the seed choose these nodes, so that the scenario file need not list them.
+    // At the end of a run, the simulator restores the nodes in `healed`. By default, it computes
+    // this list from the seed. Try that default, so that we can leave the list out of the scenario
+    // file.
     accept_change([](RunSpec& spec) { spec.healed = draw_healed(spec.seed, spec.params); });
     step_ = "duration";
     // Make the run end earlier.
@@ -974,9 +975,8 @@ class Shrinker {
   // Returns a warning if the hang is gone or we ran out of time.
   std::string confirm_hang(int64_t budget) {
     step_ = "budget";
-    // A run counts as hanging when it reaches event_count_max. We lowered this limit earlier to
-    // save time, so the run may just be long. Check that it still hangs with the original limit,
-    // `budget`.
+    // So far, we have used a lower event limit to save time. Restore the original limit, and check
+    // that the run still hangs.
     if (accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(budget); })) return {};
     return fmt::format(
         "This run needs more than {} events, but it may not really hang. To find out, run it with "

@@ -16,9 +16,8 @@ std::vector<Item> thinned(const std::vector<Item>& items, size_t step) {
   return kept;
 }
 
-// Says how thoroughly reduce_list() shortens a list. That function first tries to remove large
-// parts of the list, then smaller and smaller ones. With kCoarse, the smallest parts are about a
-// sixteenth of the list. With kOneMinimal, they are single items.
+// How hard reduce_list() tries to shorten a list. kCoarse removes only large chunks (down to about
+// 1/16 of the list). kOneMinimal also removes single items.
 enum class Thoroughness : bool { kCoarse, kOneMinimal };
 
 // Removes as many items from the list as possible, and returns true if it removed any. The callback
@@ -38,8 +37,8 @@ bool reduce_list(std::vector<Item>& items, Serves serves,
     return true;
   }
   bool reduced = false;
-  // Often it does not matter which items remain: a bug may appear after any three increments. So
-  // first try to keep only every 64th item, then every 32nd, and so on.
+  // First try keeping only every 64th item, then every 32nd, and so on. Often, any few items are
+  // enough to trigger the bug.
   for (size_t step = 64; step >= 2; step /= 2) {
     if (items.size() < 2 * step) continue;
     std::vector<Item> kept = thinned(items, step);

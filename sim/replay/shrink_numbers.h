@@ -1,6 +1,6 @@
-// Finds and changes the numbers in a client's request. For example, a request may say "update this
-// record if its version is 10", where the version is a log index. If we remove an earlier command
-// to simplify a failing run, the 10 must become 9.
+// A client's request may refer to a log entry, say entry 10. If we simplify a failing run by
+// removing an earlier command, that entry becomes entry 9. These helpers find and update such
+// numbers in the request's text.
 #pragma once
 
 #include <cctype>

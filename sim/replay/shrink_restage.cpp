@@ -28,8 +28,9 @@ class Dice {
   uint64_t count_ = 0;
 };
 
-// Chooses how much to cut off the beginning of the long run `spec`, and returns the time of the
-// cut. The cut is shortly before one of the last few faults, or shortly before `end_ms`.
+// The beginning of a failing run often does not matter for the bug, so we skip it. This function
+// picks the time at which to start instead. It is shortly before one of the last few faults, or
+// shortly before the end (`end_ms`).
 int64_t draw_begin_ms(const RunSpec& spec, int64_t end_ms, Dice& dice) {
   std::vector<int64_t> times = {end_ms};
   for (const Fault& fault : spec.plan) {
@@ -50,9 +51,9 @@ std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice
   for (Fault fault : spec.plan) {
     Trigger& trigger = *fault.mutable_trigger();
     if (trigger.has_at_ms() && trigger.at_ms() < begin_ms) {
-      // The new run leaves out everything before `begin_ms`, including this fault. However, an
-      // early fault can still matter for the bug, for example if it changed the cluster's members.
-      // So once in a while, keep the fault and schedule it near the start of the new run.
+      // This fault happened before the part of the run that we replay, so we normally drop it. But
+      // the bug may need it, for example if it changed the cluster's members. So occasionally move
+      // it near the start instead.
       if (!dice.one_in(std::ssize(spec.plan))) continue;
       trigger.set_at_ms(dice.between(0, 3 * raft.election_timeout_ms()));
     } else if (trigger.has_at_ms()) {
@@ -69,8 +70,8 @@ std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice
   return plan;
 }
 
-// Returns the client operations for a shortened copy of `spec`, which skips the first `begin_ms`
-// milliseconds. They are picked at random from the operations that begin after that time.
+// Returns a small random sample of the operations in `spec` that begin after `begin_ms`. We do not
+// know which ones the bug needs, so we guess.
 std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_ms, Dice& dice) {
   // Some bugs appear only if a single client executes many operations. So in one of three cases,
   // give all operations to the same client.
@@ -84,8 +85,8 @@ std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_
   std::stable_sort(late.begin(), late.end(),
                    [](const auto& a, const auto& b) { return a.at_us() < b.at_us(); });
   if (late.empty()) return {spec.operations.front()};
-  // To keep the run short, use only `wanted` operations. They are picked uniformly at random from
-  // the last N operations of the original run, where N is itself random.
+  // Pick `wanted` operations at random, to keep the run short. Favor late operations, because they
+  // are closest to the failure.
   int64_t wanted = std::min(std::ssize(late), dice.between(kOperationsMax / 2, kOperationsMax));
   std::vector<ClientOperation> chosen;
   for (int64_t left = dice.between(wanted, std::ssize(late)); left > 0; --left) {
@@ -132,7 +133,7 @@ void change_params(Params& params, Dice& dice) {
 // the same kinds of errors happen at random in a new run. The list itself cannot be reused, because
 // the new run sends different messages.
 void make_noise_random(const std::vector<NoiseEvent>& noise, Params::Network& network, Dice& dice) {
-  // Each kind of error affects 1% to 10% of all messages.
+  // Pick an error rate between 1% and 10% of all messages (ppm means parts per million).
   const int64_t ppm = dice.between(10'000, 100'000);
   for (const NoiseEvent& event : noise) {
     switch (event.effect()) {

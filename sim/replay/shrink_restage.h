@@ -1,7 +1,5 @@
-// Builds short runs from the end of a long failing run, to find a short one that hits the same bug.
-// This helps when a bug depends on exact timing, such as a crash during one particular write.
-// Removing operations one by one does not work then, because each removal changes the timing and
-// hides the bug. Instead, the caller tries thousands of short runs until one fails.
+// Tries to reproduce a bug with only the last few faults and operations of a long run. This helps
+// with timing bugs, which disappear when operations are removed one by one.
 #pragma once
 
 #include <cstdint>

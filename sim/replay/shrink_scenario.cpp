@@ -19,9 +19,8 @@ using google::protobuf::FieldDescriptor;
 using ProtoMessage = google::protobuf::Message;
 
 constexpr size_t kColumnsMax = 100;
-// Limits the length of the description at the top of a generated scenario file. The description
-// lists at most this many operations, plus any that the violation mentions. It also lists at most
-// this many network errors, such as lost messages.
+// The summary at the top of a scenario file lists at most this many operations and this many
+// network errors. Operations named in the failure message are always listed.
 constexpr size_t kToldMax = 20;
 
 // Returns true if the clients of this run choose their operations at random. They do this if the

@@ -99,9 +99,8 @@ std::vector<int64_t> rounder_values(int64_t value, int64_t unit) {
   // Round more and more finely: to multiples of 1000 ms, then 500 ms, and so on.
   for (const int64_t step : {1000, 500, 100, 50, 10, 5, 1}) {
     const int64_t grain = step * unit;
-    // Stop once rounding to a multiple of `grain` no longer changes `value`. For example, 300 ms is
-    // already a multiple of 100 ms, so there is no point in rounding it to a multiple of 50 ms or
-    // 10 ms.
+    // The loop tries smaller and smaller values of `grain`. Once `value` is a multiple of `grain`,
+    // finer rounding would not change it. So stop here.
     if (value % grain == 0) break;
     const int64_t below = value / grain * grain;
     const bool nearer_above = value - below > grain / 2;

@@ -1,5 +1,5 @@
-// Moves, scales and rounds the times in the description of a run, such as when a fault begins. The
-// simulator uses these functions when it simplifies a failing run to make it easier to read.
+// A failing run is full of odd times, such as "crash at 1234 ms". These make it hard to read. The
+// functions here move, scale and round such times.
 #pragma once
 
 #include <cstdint>

@@ -15,9 +15,8 @@ namespace tally::sim {
 struct FailedRun {
   uint64_t seed = 0;
   uint64_t event_count = 0;
-  // How the run failed, for example "election safety: two leaders in one term". If the run broke no
-  // rule, this is its verdict instead, such as "undecided". The report groups runs by this text,
-  // assuming that they have the same cause.
+  // The kind of failure, such as "election safety: two leaders in one term" or "undecided". The
+  // report groups runs by this text.
   std::string kind;
   std::string message;  // what has happened
   // The commands that repeat and draw the run.

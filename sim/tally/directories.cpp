@@ -36,16 +36,15 @@ bool Directories::is_new(const TallyHost& host) const {
   return host.has_node() && !host.node().raft().has_joined() && nodes_[host.number()].waits;
 }
 
-// Returns true if `node` accepts messages from `peer`. A peer that has lost its data is refused
-// until the group adds it again as a new member.
+// Returns true if `node` accepts messages from `peer`. It refuses a peer whose disk was wiped,
+// until that peer is added to the group again.
 bool Directories::accepts(Node& node, const Node& peer, const TallyHost& peer_host) {
   // Each data directory has a random id, so a changed id reveals that the peer has lost its data.
   uint64_t& known = node.known[peer_host.number()];
   const uint64_t found = peer_host.directory_id();
   if (refuses(node, peer, peer_host)) return false;
-  // When `node` first meets a peer that has been in the group from the start, it remembers the id
-  // of the peer's data directory. For peers added later, it learns that id from the list of
-  // members.
+  // The first time we meet one of the group's original members, remember the id of its data
+  // directory. If that id ever changes, the member has lost its data.
   if (known == 0 && !peer.was_added) known = found;
   return true;
 }
@@ -83,9 +82,9 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
   // The nodes that know who the current voters are. Below, we also add the nodes that will find
   // this out when they catch up.
   std::vector<const TallyHost*> informed;
-  // The voters that have an outdated list of members, and so may refuse connections from newer
-  // members. Non-voters do not have this problem: until a new node becomes a voter, it accepts
-  // connections even from members that it does not know.
+  // A voter refuses connections from members that it does not know. So an outdated member list can
+  // cut it off from the group. Collect these voters here; non-voters accept unknown members, and
+  // are not at risk.
   std::vector<const TallyHost*> behind;
   for (const TallyHost* host : running) {
     const bool knows_all = std::ranges::all_of(running, [&](const TallyHost* peer) {
@@ -97,9 +96,8 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
       behind.push_back(host);
     }
   }
-  // Remove from `behind` each node that can get the current list of members from a node in
-  // `informed`. If the removed node is still a member, add it to `informed`, because it can pass
-  // the list on to others.
+  // Work out which nodes will eventually get the current member list, directly or through other
+  // members. Afterwards, `behind` holds only the nodes that will not.
   for (size_t i = 0; i < informed.size(); ++i) {
     std::erase_if(behind, [&](const TallyHost* host) {
       if (find(*host, *informed[i]) == nullptr) return false;
@@ -107,7 +105,8 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
       return true;
     });
   }
-  // Nodes that were removed from the group are of no interest here.
+  // Collect the host numbers of the nodes that are stuck. Ignore nodes that have left the group,
+  // because they need not catch up.
   std::vector<uint32_t> numbers;
   for (const TallyHost* host : behind) {
     const bool refuses_a_voter = std::ranges::any_of(running, [&](const TallyHost* peer) {
@@ -128,9 +127,8 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // Handle a message that was sent before the sender's disk was replaced. In a real network, such a
   // message can still arrive, over a connection that was opened before the replacement.
   if (sent_at < sender.disk_since) {
-    // Drop this old message if the receiver has already heard of the sender's new data directory. A
-    // real receiver would then know that the sender was replaced, and would have closed the
-    // connection that carries the message.
+    // Deliver the old message only if the receiver does not know about the sender's new disk yet.
+    // Once it knows, a real node closes the old connection.
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());
   }

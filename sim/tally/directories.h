@@ -32,9 +32,8 @@ class Directories {
   // and `peer` is the new node 3. As long as `host` still lists the old node 3 as a member, the
   // result is false, because `peer` lacks the old node's votes and log entries.
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
-  // Call this each time that the node on `host` has handled its input. Copies the node's current
-  // list of members into this object. If the list is committed, also remembers the id of each
-  // member's data directory.
+  // Call this after each step of the node on `host`, so that this object notices when the node's
+  // list of members changes or is committed.
   void after_step(const TallyHost& host);
   // Call this when `host` has got a new, empty disk. The node on it then counts as a new node: the
   // others refuse it until it has been added to the group.
@@ -43,11 +42,12 @@ class Directories {
   // reveals that a node has lost its data. This function returns the id that `host` remembers for
   // `peer`, or 0 if it has none yet.
   uint64_t known(const TallyHost& host, NodeId peer) const;
-  // Returns true if the host's node has never joined the group and is waiting to be added. A real
-  // node reports this to the administrator in its status.
+  // A new node is not a member until an administrator adds it to the group. Returns true if the
+  // node on `host` is still waiting for that. A real administrator would see this in the node's
+  // status.
   bool is_new(const TallyHost& host) const;
-  // Returns true if the node on `host` has a list of members that contains the id of `peer`. The
-  // list may be its own, or one that another node has reported.
+  // Returns true if `peer`'s node id appears in `host`'s own member list, or in a newer list that
+  // `host` has received.
   bool has_heard_of(const TallyHost& host, const TallyHost& peer) const;
   // Suppose that all other members are replaced while a host is down. When the host returns, it
   // knows none of the new members and refuses their connections, so it can never catch up. The
@@ -56,17 +56,15 @@ class Directories {
   std::vector<uint32_t> left_behind(const std::vector<const TallyHost*>& running) const;
 
  private:
-  // What the node on one host knows about the group: whether it has joined, who the members are,
-  // and which data directory each other node has.
+  // One node's view of the group: who the members are, and whether the node itself has joined yet.
   struct Node {
     // When the host got its current disk. A node that starts with a new disk counts as a new node,
     // although it has the same id as the old one.
     VirtualTime disk_since = VirtualTime::min();
     // True if this node did not belong to the group when the run began.
     bool was_added = false;
-    // True while this node is waiting to join the group as a voter. The wait ends when the node
-    // sees a committed list of members that gives it a vote. Always false for the group's original
-    // members.
+    // True if this is a new node that is still waiting for a committed membership change to make it
+    // a voter.
     bool waits = false;
     // For each other node: the id of its data directory, as this node remembers it. 0 if the two
     // nodes have never been in contact.
@@ -83,7 +81,7 @@ class Directories {
   static bool refuses(const Node& node, const Node& peer, const TallyHost& peer_host);
   static bool accepts(Node& node, const Node& peer, const TallyHost& peer_host);
 
-  // What is known about the node on each host. The index is the number of the host.
+  // nodes_[i] holds what the node on host i knows about the other members.
   std::vector<Node> nodes_;
 };
 

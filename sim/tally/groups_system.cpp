@@ -22,7 +22,7 @@ namespace {
 
 constexpr uint64_t kClusterId = 1;
 
-// The packets that a process will send at the end of its step, one for each receiver.
+// The messages that are waiting to be sent, combined into one packet for each receiving node.
 using Outbox = std::map<NodeId, SystemMessage>;
 
 // Returns the number in the name of the request's counter, such as 7 for "c7". This number decides
@@ -168,9 +168,8 @@ class GroupNode final : public SystemNode, private Clock, private Network {
 // One process with a node of each group.
 class Process final : public SystemNode {
  public:
-  // Creates a process that runs one node for each group. `oracles` holds the simulator's checks,
-  // with one element for each group. `start_count` must change with each restart, so that the
-  // checks notice the restart.
+  // Starts one Raft node per group. `oracles` has one checker for each group. `start_count` must
+  // change on every restart, so that the checkers notice the restart.
   Process(NodeEnv& env, std::deque<GeneralOracles>& oracles, uint64_t start_count)
       : env_(env),
         oracles_(oracles),

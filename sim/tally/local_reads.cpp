@@ -28,7 +28,6 @@ enum Aspect : uint64_t { kPause = 1, kQuery, kManner };
 // ordinary clients, which use the network, own the lanes 1 to N. This function returns N. Clients
 // that run inside a node's process use the lanes from N + 1 on.
 uint64_t last_ordinary_lane(const Params::Workload& workload) {
-  // Each client has kLanesPerClient lanes, which are like threads that run one operation at a time.
   // The "+ 1" is for the extra client that tests the nodes at the end of the run.
   return static_cast<uint64_t>(workload.clients() + 1) * kLanesPerClient;
 }

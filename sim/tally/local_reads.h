@@ -27,9 +27,8 @@ namespace tally::sim {
 class TallyHost;
 class Oracles;
 
-// Some simulated clients run inside a node's process, and read from that node directly. Given a
-// client's number in the recorded history (`lane`), this function returns the id of that node.
-// Returns nullopt for an ordinary client, which uses the network.
+// Returns the node in whose process a client runs, or nullopt if the client connects over the
+// network. `lane` is the client's number.
 std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params);
 
 class LocalReads {
@@ -46,17 +45,16 @@ class LocalReads {
   // client on `host`, and schedules the next one. Returns the request that the node has to answer,
   // or nullopt if stop() was called.
   std::optional<Envelope> begin(uint32_t host);
-  // Call this for each message that the node on `host` sends. If the message is an answer for the
-  // client on the same host, this function handles it and returns true. The caller must then not
-  // send it over the network.
+  // If `envelope` is addressed to the local client on `host`, delivers it and returns true. Call
+  // this for every outgoing message, and send the message only if it returns false.
   bool take_answer(uint32_t host, const Envelope& envelope);
   // Call this after each step of the node on `host`. The host's client may be waiting to read until
   // the node has applied a certain log entry. If that entry is now applied, this function completes
   // the read.
   void after_step(const TallyHost& host);
 
-  // Call this after the run. Passes the answers to all linearizable reads to the Workload object,
-  // which checks them.
+  // During the run, this class collects the answers to all linearizable reads. Call this function
+  // at the end, to have those answers checked.
   void finish();
 
  private:
@@ -76,8 +74,7 @@ class LocalReads {
     kCount,
   };
   struct Reader {
-    // Identifies this client's newest read. `id.sequence` is also sent with the request, so that
-    // the client can recognise the answer.
+    // Identifies the client's most recent read. Used to match an answer to its request.
     OperationId id;
     ClientOperation read;
     Manner manner = Manner::kQuery;
@@ -90,10 +87,8 @@ class LocalReads {
     // For a read of the kind kToken: names a log entry that the node must have applied before it
     // answers.
     Token token;
-    // The client runs in the same process as its node, so it can read the state machine directly.
-    // To get up-to-date data, it first asks the node for a read index, and waits until that index
-    // is applied. This field holds the index. It is nullopt until the node answers, and for all
-    // other kinds of reads.
+    // The read index that the node has returned, if any. Once the node has applied the log up to
+    // this index, the client can read up-to-date data.
     std::optional<LogIndex> index;
   };
   // Records that the log was committed up to `index` at the time `at`. Used to check that the
@@ -130,8 +125,8 @@ class LocalReads {
   // The history of the commit index, oldest first, with one element for each time that it grew.
   std::vector<CommittedAt> committed_;
   bool stopped_ = false;
-  // All linearizable reads that have got an answer. They are kept so that finish() can have the
-  // answers checked after the run.
+  // Collects the completed linearizable reads, so that their results can be checked when the run is
+  // over.
   std::vector<Ended> ended_;
 };
 

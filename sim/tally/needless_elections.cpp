@@ -56,9 +56,8 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
     on_answer(node, from, snapshot_reply->term, snapshot_reply->sent_at, /*repair=*/0,
               /*full=*/false);
   } else if (const auto* timeout_now = std::get_if<TimeoutNow>(&envelope.message)) {
-    // A leader sends TimeoutNow to hand over leadership. If it does so in term 5, the receiver
-    // starts an election in term 6, and no longer follows that leader. So treat the message as if
-    // it carried term 6.
+    // A leader sends TimeoutNow to ask this node to take over. The node will then start an election
+    // in the next term. That is why we add 1.
     node.told_term = std::max(node.told_term, timeout_now->term + 1);
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
     if (!vote->granted) node.told_term = std::max(node.told_term, vote->term);
@@ -81,11 +80,11 @@ void NeedlessElections::on_answer(Watched& leader, NodeId from, Term term, Time 
   if (term != leader.leads_term || leader.answered.empty()) return;
   Time& answered = leader.answered[from.value() - 1];
   answered = std::max(answered, sent_at);
-  // Record whether the follower's disk is full. Answers can arrive out of order, so skip this if
-  // the answer to a later message has already arrived.
+  // Set the follower's bit if its disk is full, and clear it otherwise. Ignore an old answer that
+  // arrives after a newer one.
   const uint32_t bit = uint32_t{1} << (from.value() - 1);
   if (sent_at == answered) leader.full = full ? leader.full | bit : leader.full & ~bit;
-  // `repair` is the id of the follower's ongoing log repair, or 0 if its log is intact.
+  // Remember that this follower has reported a damaged log.
   if (repair != 0) leader.damaged |= bit;
 }
 
@@ -172,8 +171,7 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   node.told_term = Term(0);
 }
 
-// Checks that the node was allowed to grant the votes and pre-votes that it has just given to other
-// nodes.
+// Reports a violation if the node has just granted a vote or pre-vote that it should have refused.
 void NeedlessElections::check_votes(const TallyHost& host, const Watched& node,
                                     Oracles& oracles) const {
   const HardState& now = host.node().raft().hard_state();
@@ -228,8 +226,8 @@ bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node,
   });
 }
 
-// Treats each new member as if it had just answered the leader, so that the member has a full
-// election timeout to send its first real answer.
+// Gives each new member a full election timeout to answer the leader, by pretending that the member
+// has just answered.
 void NeedlessElections::meet_members(const TallyHost& host, Watched& node) {
   uint32_t members = 0;
   for (const Member& member : host.node().raft().members().all()) {
@@ -242,9 +240,8 @@ void NeedlessElections::meet_members(const TallyHost& host, Watched& node) {
   node.members = members;
 }
 
-// Updates the list of the node's unfinished writes: adds a new write with its start time, and
-// removes the writes that have become durable. The oldest write in the list shows how long the disk
-// has been busy.
+// Tracks the node's unfinished disk writes and when each one began, so that we can detect a disk
+// that hangs.
 void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
   const uint64_t number = host.node().last_output().persist_number;
   if (number > node.persist_number) {
@@ -257,8 +254,8 @@ void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
   }
 }
 
-// Checks that a leader had a good reason to step down without seeing a newer term. `node` describes
-// the leader before it stepped down.
+// The leader has stepped down, although it has not seen a newer term. This function checks that it
+// had a good reason, such as a full disk. `node` is its state from just before.
 void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
                                         Oracles& oracles) const {
   // A leader may step down when it has lost its quorum, and a follower with a damaged log does not
@@ -276,9 +273,8 @@ void NeedlessElections::check_step_down(const TallyHost& host, const Watched& no
                   name_of(host), node.leads_term.value(), in_ms(timeout_)));
 }
 
-// Checks that a leader accepts writes only if a quorum has room for them, as far as the leader
-// knows. Reports a violation if it has just accepted a write although too many followers had
-// reported full disks.
+// Checks that the leader stops accepting writes when so many followers have reported full disks
+// that no quorum could store the data.
 void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
                                    Oracles& oracles) const {
   if (host.node().last_output().accepted.empty()) return;
@@ -300,8 +296,8 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
 // timeout.
 void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
                                        Oracles& oracles) const {
-  // A leader must step down if no quorum has answered it for too long. To avoid false alarms, count
-  // even the answers of followers that once reported a damaged log: they may be healthy again.
+  // If no quorum has answered recently, even when we count every follower, the leader should have
+  // stepped down.
   if (!is_answered(host, node, /*ignored=*/0)) {
     oracles.violate("leadership", "a leader leads on although no quorum answers it",
                     fmt::format("{} leads term {}; no quorum has answered anything that it sent "

@@ -65,9 +65,8 @@ class NeedlessElections {
   // that the node may do so: either a quorum has granted it pre-votes, or a leader is handing
   // leadership over to it.
   void on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles);
-  // Call this each time that the node on `host` has handled its input. Reports a violation if the
-  // node has voted against a healthy leader, has stepped down without a reason, or is still leading
-  // although it cannot commit anything.
+  // Call this after each step of the node. Checks that it has not voted against a healthy leader,
+  // stepped down needlessly, or failed to step down.
   void after_step(const TallyHost& host, Oracles& oracles);
 
  private:
@@ -77,8 +76,7 @@ class NeedlessElections {
   // to judge the node's actions. For example, a node must not vote for a new leader just after
   // hearing from the current one.
   struct Watched {
-    // The node's term and vote after its previous step. Comparing them with the current values
-    // reveals a new vote.
+    // The node's last known term and vote. We keep this copy so that we can tell when they change.
     HardState hard_state;
     // If the node was the leader at the end of its previous step: its term. Otherwise 0.
     Term leads_term;
@@ -106,20 +104,21 @@ class NeedlessElections {
     // For a leader: the followers that have reported a full disk in their newest answer. There is
     // one bit for each node, and bit 0 stands for node 1.
     uint32_t full = 0;
-    // For a leader: a bit mask of the members that we have already seen, used to detect newly added
-    // members. Bit N stands for the node with id N.
+    // We need to notice when a leader adds a member. So we keep its previous list of members here,
+    // as a bit mask. Bit N stands for node N.
     uint32_t members = 0;
-    // For a leader: the followers whose disks were reported full as of its previous step. The
-    // leader may not have read newer reports yet. Bit 0 stands for node 1.
+    // A leader may accept a write just before it reads a "disk full" report, which is no bug. So
+    // this mask of followers with full disks leaves out reports that have only just arrived. Bit 0
+    // stands for node 1.
     uint32_t full_before = 0;
-    // For a leader: the followers that have reported a damaged log in this term, even if they have
-    // since repaired it. Bit 0 stands for node 1.
+    // For a leader: the followers that have reported a damaged log at any time in this term. Bit 0
+    // stands for node 1.
     uint32_t damaged = 0;
     // The node's disk writes that are not durable yet, oldest first. Each pair holds Raft's number
     // for the write, and its start time on the node's clock.
     std::deque<std::pair<uint64_t, Time>> persisting;
-    // Raft numbers its disk writes 1, 2, 3 and so on. This is the highest number that this class
-    // has seen from the node. When the node reports a higher one, it has begun a new write.
+    // The number of the node's latest disk write. Writes are numbered 1, 2, 3 and so on, so a
+    // higher number means a new write.
     uint64_t persist_number = 0;
   };
 
@@ -136,7 +135,7 @@ class NeedlessElections {
                         bool full);
 
   Duration timeout_;
-  // What this class remembers about each node. The index is the host's number.
+  // One record per node: nodes_[i] describes the node on host i.
   std::vector<Watched> nodes_;
   // For each candidate and term: a bit mask of the nodes that have granted a pre-vote. Bit N stands
   // for the node with id N. The candidate may begin an election only if these nodes and the

@@ -80,13 +80,13 @@ void SessionOracle::remove_expired() {
   for (const auto& [name, key] : keys_) due_ = std::min(due_, key.forgotten_at);
 }
 
-// Returns true if the nodes should have room to store the new idempotency key in `command`. The
-// room is limited, both in total and for each client IP address.
+// Returns true if the command's new idempotency key fits within both the total limit and the limit
+// per client IP address.
 bool SessionOracle::has_room_for(const LogCommand& command) const {
   if (keys_.size() >= command.key_count_max) return false;
   if (command.origin == Origin(0)) return true;
-  // Count the keys that are already stored for this address. Commands and questions ("was my
-  // command executed?") have separate quotas, so count only the keys of the same kind.
+  // Count the stored keys that share a quota with this request: those from the same IP address, and
+  // for the same kind of request (command or status check).
   const auto held =
       static_cast<uint64_t>(std::count_if(keys_.begin(), keys_.end(), [&](const auto& each) {
         return each.second.origin == command.origin &&

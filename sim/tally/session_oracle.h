@@ -34,8 +34,8 @@ class SessionOracle {
   // reported to `oracles`.
   void after_apply(const TallyHost& host, Oracles& oracles);
 
-  // Returns true if the session was certainly still open after the log entry `index`. The result is
-  // false if the session may have expired, and also if this class has not read that entry yet.
+  // Returns true if the session was definitely open after log entry `index`. Returns false if it
+  // was closed, or if we cannot tell.
   bool is_open(const SessionId& id, LogIndex index) const;
 
  private:
@@ -64,10 +64,10 @@ class SessionOracle {
   // expires before due_, so there is no need to search for expired ones until a timestamp exceeds
   // due_.
   LogTime due_{UINT64_MAX};
-  // The sessions that should be open after the log entry at index_, by session number.
+  // The sessions that we expect to be open, based on the log entries read so far. The key is the
+  // session number.
   std::map<uint64_t, Session> sessions_;
-  // All idempotency keys that a node should remember once it has applied the log up to index_. A
-  // key identifies a request, so that a repeated request is not executed twice.
+  // The idempotency keys that we expect the nodes to store, based on the log entries read so far.
   std::map<Bits128, Key> keys_;
 };
 

@@ -94,8 +94,8 @@ void TallyCluster::before_new_disk(const Host& host) {
   // data directory, so that they will notice when the host comes back with a different id.
   for (const auto& other : hosts_) {
     if (!can_connect(host, *other)) continue;
-    // Simulate a connection, so that the two nodes learn the ids of each other's data directories.
-    // Otherwise they learn them only from messages, which two followers may never send each other.
+    // We call this only for its side effect: both nodes learn each other's data directory id, even
+    // if they have never exchanged a message.
     directories_.are_connected(host_at(host.number()), env_.queue.now(), host_at(other->number()));
   }
 }
@@ -117,9 +117,8 @@ std::optional<std::vector<Member>> TallyCluster::next_members(
   std::vector<Member> next = next_step(leader, fault, targets);
   if (next == leader.members().list()) return std::nullopt;
   const TallyHost& host = host_at(leader.number());
-  // Besides its node id, each member has a directory id, which identifies its data directory. For
-  // the original members this is 0 (unknown) at first. Fill in the directory ids that the leader
-  // has learned by now, as a real leader does.
+  // A directory id of 0 means that the member's data directory is unknown. Fill in the ids that the
+  // leader has learned since.
   for (Member& member : next) {
     if (member.directory_id != 0) continue;
     member.directory_id =

@@ -198,8 +198,8 @@ std::string TallyHost::lose_write() {
       return true;
     });
   }
-  // Skip the fault if the newest write is the first one in its file. That write also contains the
-  // file's header, and the fault LOST_WRITE should destroy only log entries.
+  // Never drop the first write of a log file. That would destroy the file's header too, and this
+  // fault should destroy only log entries.
   const bool is_first = newest.offset <= kSegmentRecordBytes;
   if (newest.entries.empty() || !newest.only_entries || is_first) return {};
   if (!oracles_.may_lose(number(), newest.entries)) return {};
@@ -212,8 +212,8 @@ std::string TallyHost::lose_write() {
 const Member* TallyHost::find_in(const Members& members) const {
   const Member* member = members.find(id());
   if (member == nullptr) return nullptr;
-  // A host that loses its disk starts a new node with the same node id, so `member` may describe
-  // the old node. Compare the ids of the data directories to tell the two apart.
+  // A node id is reused after a disk is lost. So also compare the data directory ids, to be sure
+  // that `member` is this node.
   const bool is_same =
       is_listed_node(member->directory_id, directory_id(), /*was_added=*/disk_number_ > 0);
   return is_same ? member : nullptr;

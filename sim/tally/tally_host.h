@@ -31,15 +31,14 @@ class TallyHost final : public Host, private tally::Network {
   TallyHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
             LocalReads* local_reads = nullptr);
 
-  // Checks whether the node has fully recovered from a disk fault, and if so, makes is_damaged()
-  // return false. Call this after every event that the node handles while is_damaged() is true.
+  // Checks whether the node has recovered from a disk fault, and if so, clears the "damaged" flag.
+  // Call this after every event while that flag is set.
   void settle_damage();
   // Returns true if this host's disk has ever silently lost a write. The node may then lack log
   // entries that it has acknowledged, and the simulator must not report this as a bug in the node.
   bool has_lost_write() const { return lost_index_ != LogIndex(0); }
-  // A node writes its log in numbered batches. Returns a batch number that this node is known to
-  // have reached. If its log ends before that batch at startup, the node knows that it has lost
-  // data.
+  // Lets a restarting node detect lost data. For example, 7 means that the node once wrote its 7th
+  // batch of log entries, so a log with only 5 batches is incomplete.
   uint64_t known_batch() const { return known_batch_; }
   // The id of the node's data directory. It changes when the fault NEW_DISK replaces the directory.
   uint64_t directory_id() const { return directory_id_; }

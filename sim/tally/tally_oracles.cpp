@@ -24,8 +24,8 @@ uint64_t chain_on(uint64_t before, const Entry& entry) {
               XXH3_64bits(data.data(), data.size()));
 }
 
-// Returns the header of the newest batch in the log file number `segment`, whose content is
-// `bytes`. If the file has no batch, the header has the position {0, 0}.
+// Scans the content of log file number `segment`, and returns the last valid batch header. Returns
+// a default-constructed header if it finds none.
 BatchHeader newest_batch(uint64_t segment, std::string_view bytes) {
   BatchHeader newest;
   // Records in a log file are aligned to 8 bytes, so try to parse one at every multiple of 8. This
@@ -76,9 +76,8 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const Media before = std::move(watched.media);
-  // The term and vote that the node must remember after this restart, unless it reports them as
-  // lost. Normally these are the last durable values. If disk damage has erased those, use the
-  // values from before the damage.
+  // The term and vote that the node is expected to remember: the last ones it saved, or, if disk
+  // damage erased them, the ones from before the damage.
   const HardState& promised = watched.votes_lost ? watched.lost.hard_state : before.hard_state;
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
   // term.
@@ -107,17 +106,14 @@ void TallyOracles::on_start(const TallyHost& host) {
     }
   } else {
     check_kept(host, before);
-    // Before this restart, the node may have been fetching lost entries to repair a damaged log. If
-    // its disk has since been restored from an intact copy, the entries are back, and the repair is
-    // over.
+    // If the node has restarted with all the entries that it had lost, it no longer needs a repair.
     if (watched.repairing && has_entries(host, watched.lost.terms)) {
       watched.repairing = false;
       watched.lost.terms.clear();
     }
   }
-  // Set our flag if the node is repairing its damaged log, but do not clear it here. after_step()
-  // must still see the flag, so that it can check the result of a finished repair before clearing
-  // it.
+  // Use |= rather than =, because `watched.repairing` must stay true until we have checked that the
+  // repair brought back all committed entries.
   watched.repairing |= raft.is_repairing();
   watched.votes_lost = raft.votes_lost();
   watched.media = Media{raft.hard_state(), committed_terms(raft.log().base_index())};
@@ -283,8 +279,8 @@ void TallyOracles::forget_candidacy(const TallyHost& host, Watched& watched) {
   for (const Watched& other : nodes_) {
     if (&other != &watched) reached = std::max(reached, other.media.hard_state.term);
   }
-  // `reached` is the highest term that any other node has stored. In later terms, nobody can have
-  // voted for this node or followed it, so it is safe to forget that it voted for itself.
+  // No other node has got past term `reached`. So this node's votes for itself in later terms had
+  // no effect, and can safely be forgotten.
   std::erase_if(watched.votes,
                 [&](const auto& vote) { return vote.first > reached && vote.second == host.id(); });
 }
@@ -456,8 +452,8 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
   const Raft& raft = host.node().raft();
   Term claimed;
   if (reply.term < raft.term()) {
-    // The node has moved to a newer term since it created `reply`, so a new leader may have
-    // overwritten the acknowledged entry. Look up the entry's term in our older copy of the log.
+    // Take the entry's term from our last record of the node's log. In the current log, a newer
+    // leader may already have replaced the entry.
     if (match <= watched.terms.size()) claimed = watched.terms[match - 1];
   } else if (reply.match_index <= raft.log().last_index()) {
     claimed = raft.log().term_at(reply.match_index);
@@ -485,8 +481,8 @@ void TallyOracles::after_step(const TallyHost& host) {
   const LogIndex first = node.last_output().persist.first_index;
   if (first != LogIndex(0)) check_log(host, watched, first);
   if (first != LogIndex(0) || node.last_output().persist.reset) check_members(host, watched);
-  // Only a voter may begin an election. It is enough that the node was a voter either before or
-  // after this step, because its list of members may have changed in the same step.
+  // Only voters may begin an election. This step may have changed the members, so accept a node
+  // that was a voter before or after it.
   if (!had_vote && !has_vote(host, watched)) {
     violate("members", "a node without a vote begins an election",
             fmt::format("{} asks for votes in term {}, but the members in its log give it no vote",
@@ -570,8 +566,8 @@ void TallyOracles::check_log(const TallyHost& host, Watched& watched, LogIndex f
 // If this node is the leader that created the entry, also checks that the change is allowed.
 void TallyOracles::learn_members(const TallyHost& host, Watched& watched, const Entry& entry) {
   const std::optional<Members> next = Members::decode(entry.data.view());
-  // An entry that cannot be decoded need not be reported here, because it makes a CHECK fail in the
-  // node itself.
+  // If the entry is malformed, the node crashes with a failed CHECK. That already exposes the bug,
+  // so just return.
   if (!next) return;
   const MembersAt before = watched.members_at.back();
   watched.members_at.push_back({entry.index, *next});
@@ -610,8 +606,8 @@ MemberChanges TallyOracles::member_changes() const {
   return result;
 }
 
-// Returns true if the node may begin an election (Raft thesis §4.2.2). It must be a voter in the
-// newest committed list of members, or in any later list in its log.
+// Returns true if the node is a voter, or was one before a membership change that is not committed
+// yet. Only such nodes may begin an election (Raft thesis §4.2.2).
 bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
   for (size_t i = watched.members_at.size(); i-- > 0;) {
     const auto& [since, members] = watched.members_at[i];
@@ -619,9 +615,8 @@ bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
     // node with the same id. find_in() also compares the id of the data directory, which differs
     // between the two nodes.
     if (members.is_voter(host.id()) && host.find_in(members) != nullptr) return true;
-    // We search the lists of members from newest to oldest. End the search at the first list that
-    // the node knew to be committed before the current event. Being a voter in an even older list
-    // does not allow a node to start an election.
+    // Stop at the newest committed membership change. Being a voter before that change gives the
+    // node no right to start an election.
     if (since <= watched.commit_index) break;
   }
   return false;
@@ -663,9 +658,8 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
   if (advanced > passed + drift + (entry.jumped - before->jumped).count()) {
     return violate("log time", "log time runs ahead of the clocks", told());
   }
-  // Check that the timestamps do not advance too slowly, but only if one leader wrote both entries.
-  // A new leader continues from the last timestamp in its log, so timestamps stand still while
-  // there is no leader.
+  // If one leader wrote two entries 5 s apart, their timestamps must also be about 5 s apart.
+  // Across a leader change the gap may be smaller, because time without a leader is not counted.
   const bool same_leader =
       entry.term == before->term && raft.is_leader() && raft.term() == entry.term;
   if (same_leader && advanced < passed - drift) {
@@ -729,9 +723,8 @@ bool TallyOracles::holds(const Watched& watched, LogIndex index, Term term) {
   const auto held = [&](const std::vector<Term>& terms) {
     return index.value() <= terms.size() && terms[index.value() - 1] == term;
   };
-  // Suppose that a node acknowledges an entry, and disk damage then destroys its copy. The leader
-  // does not know this, and commits the entry. That is not a bug in the leader. So we keep counting
-  // the lost copy while the node repairs its log.
+  // A node may acknowledge an entry and then lose it to disk damage. The leader cannot know this,
+  // and is right to commit the entry. So treat the entry as stored while the node repairs its log.
   return held(watched.media.terms) || (watched.repairing && held(watched.lost.terms));
 }
 
@@ -805,8 +798,8 @@ void TallyOracles::check_commit(const TallyHost& host, Watched& watched) {
   watched.commit_index = commit;
 }
 
-// Called when a leader has used its lease to answer reads without asking a quorum. Checks that the
-// leader knows of every committed entry.
+// Called when a leader has answered reads using only its lease. Checks that it knows all committed
+// entries, because otherwise its answers may be stale.
 void TallyOracles::check_lease(const TallyHost& host) {
   const Node& node = host.node();
   const LogIndex known = node.raft().commit_index();
@@ -853,8 +846,7 @@ void TallyOracles::check_applied(const TallyHost& host, Watched& watched) {
       {}, {}, applied);
 }
 
-// Says how the state of the host's node differs from the state that another node had after the same
-// log entry.
+// Describes, for an error message, how the node's state differs from the expected state `known`.
 std::string TallyOracles::difference_text(const TallyHost& host, const StateAfterEntry& known) {
   const ReplicatedState& state = host.node().state();
   const std::string name = name_of(host);

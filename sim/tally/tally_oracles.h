@@ -116,9 +116,9 @@ class TallyOracles final : public Oracles {
     LogTime log_time;
     // The virtual time at which the entry was first seen in a log.
     VirtualTime seen_at;
-    // How far this entry's timestamp may be ahead because the simulator has made clocks jump
-    // forward. For example, if one host's clock jumped by 2 s and another's by 3 s before the entry
-    // was created, this is 5 s.
+    // Timestamps in the log must not advance faster than the simulated time. But the simulator
+    // sometimes sets a host's clock forward. To allow for that, we store the sum of all such jumps
+    // before this entry.
     Duration jumped;
   };
   struct Committed {
@@ -129,7 +129,7 @@ class TallyOracles final : public Oracles {
     // because a new leader also commits older entries.
     Term committed_in;
   };
-  // The durable content of a host's disk, derived from the syncs that have completed.
+  // The data that a host has synced to its disk, and that must therefore survive a crash.
   struct Media {
     HardState hard_state;
     // The terms of the log entries. The first element is the term of the entry at index 1.
@@ -167,9 +167,8 @@ class TallyOracles final : public Oracles {
     // for each log entry that changes the members.
     std::vector<MembersAt> members_at;
     Media media;
-    // The log entries up to this index are in a durable snapshot on the node. They count as durable
-    // even if the log on disk lacks them, because a node saves a snapshot first and updates its log
-    // afterwards.
+    // The last log index that the node's snapshot on disk covers. Entries up to here count as
+    // durable, even if the log on disk lacks them.
     LogIndex snapshot_index;
     // For each term, the candidate that the node has voted for, as seen in the messages that it
     // sent. The map is kept across restarts, because even a restarted node must not vote twice in
@@ -180,8 +179,7 @@ class TallyOracles final : public Oracles {
     // How many entries were committed when the node began to repair its damaged log. The node must
     // have all of them when the repair ends.
     uint64_t repair_needs = 0;
-    // The log entries, term and vote that were durable on the node's disk before it was damaged.
-    // holds() explains why these entries still count during the repair.
+    // The log, term and vote that the node had on disk before the disk was damaged.
     Media lost;
     // True if damage to the node's disk has destroyed its stored term and vote. The node must not
     // vote until it has repaired its log with the leader's help.
@@ -189,9 +187,8 @@ class TallyOracles final : public Oracles {
     // True if the host's disk has ever silently lost a write. The simulator then does not count it
     // as a bug if the node lacks entries that it has acknowledged.
     bool lost_write = false;
-    // When a host loses its disk, a new node replaces the old one. This list keeps the last state
-    // of each old node, oldest first. The checks still need it, because an old node remains a
-    // member until the group removes it.
+    // A host that loses its disk starts again as a new node. But the old node stays a member until
+    // the group removes it. So we keep each old node's last state here, oldest first.
     std::vector<Watched> earlier;
   };
 
@@ -230,12 +227,12 @@ class TallyOracles final : public Oracles {
   int64_t clock_rate_ppm_max_;
   NeedlessElections needless_elections_;
   SessionOracle sessions_;
-  // What this class remembers about each node. The index is the host's number.
+  // What we have observed about each node, indexed by host number.
   std::vector<Watched> nodes_;
   // For each term, the first node that was seen as its leader. There must never be a second one.
   std::map<Term, NodeId> leaders_;
-  // Every entry that has ever appeared in any log, kept to check Raft's log matching rule.
-  // placed_[0] holds the entries with index 1.
+  // In Raft, two entries with the same index and term must be identical. To check this, placed_[i -
+  // 1] keeps every entry that any node has ever had at index i.
   std::vector<std::vector<Placed>> placed_;
   // All entries that were committed by any node, in order. All other nodes must commit the same
   // entries. The first element is the entry at index 1.
@@ -245,9 +242,8 @@ class TallyOracles final : public Oracles {
   std::vector<MembersAt> committed_members_;
   // Every membership change that a leader has begun, oldest first.
   std::vector<Change> changes_;
-  // A summary of a node's state after it has applied a given log entry. We record it from the first
-  // node that we see at this point in the log, and check that all other nodes have the same state
-  // there.
+  // A summary of a node's state after it has applied a log entry. All nodes must have the same
+  // state after the same entry.
   struct StateAfterEntry {
     NodeId node;  // kNoNode if this class has never seen a node in exactly this state
     uint64_t state_hash = 0;

@@ -18,13 +18,12 @@
 namespace tally::sim {
 namespace {
 
-// A huge increment, used to test counters near the limit of int64_t. It is a multiple of the other
-// increments (1, 10 and 100), because the linearizability checker can then use a fast greedy
-// algorithm. Otherwise, the checker needs a slow search, which may give up without a verdict.
+// INT64_MAX rounded down to a multiple of 100, for testing overflow. The linearizability checker is
+// fast only if each increment (1, 10, 100 and this one) divides the next. Otherwise it may give up.
 constexpr int64_t kEdgeDelta = 9'223'372'036'854'775'800;
 
-// The kinds of random choices that this workload makes. Each kind passes its own constant to the
-// random number function, so that the choices are independent of each other.
+// Each kind of random choice has its own constant. It is mixed into the random seed, so that the
+// choices are independent.
 enum Aspect : uint64_t {
   // The missing numbers are used by sim/world/sim_clients.cpp.
   kName = 3,
@@ -117,9 +116,8 @@ Operation::Status CounterWorkload::record(const OperationId& id, const ClientOpe
                                           Ending ending) {
   std::string_view reply = ending.reply;
   const CounterAnswer answer = take_answer(reply);
-  // We must record whether the increment was rejected. Normally, the command's status tells us. But
-  // a PIPELINED command bundles the increment with a read, and its status is kOk even after a
-  // rejection. In that case, only `answer.error` shows the rejection.
+  // A pipelined command (an increment followed by a read) has the status kOk even if the increment
+  // was refused. So check the increment's own answer.
   const bool pipelined = operation.manner() == ClientOperation::PIPELINED;
   const bool refused = pipelined && answer.error != CounterAnswer::Error::kNone;
   if (ending.status == Operation::Status::kOk && refused) {

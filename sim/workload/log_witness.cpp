@@ -18,10 +18,8 @@
 namespace tally::sim {
 namespace {
 
-// The simulator computes random numbers by hashing, so equal inputs give equal numbers. Each kind
-// of choice therefore adds its own constant to the inputs. This one is for choosing a client's
-// command. It must differ from the constants for the clients' other choices, in
-// sim/world/sim_clients.cpp.
+// Mixed into the random seed when we choose a client's command. It must differ from the constants
+// in sim/world/sim_clients.cpp, so that the choices are independent.
 constexpr uint64_t kCommandAspect = 4;
 
 // The answer that a client should have got for one command. It is found by replaying the log after
@@ -179,8 +177,8 @@ std::string LogWitness::text_of(const Seen& seen) const {
                      ending.return_ns ? ms_text(*ending.return_ns) : "?");
 }
 
-// Returns what `tallysim explain` needs to find this operation in the trace: the client, the times
-// at which the operation began and ended, and the request as the trace prints it.
+// Describes an operation that is involved in a violation. `tallysim explain` searches the trace for
+// this description, so the text must match what the trace prints.
 InvolvedRequest LogWitness::involved(const Seen& seen) const {
   const std::string text = request_text(seen.operation);
   return {client_of_lane(seen.id.lane), seen.ending.invoke_ns, seen.ending.return_ns,
@@ -251,9 +249,8 @@ void LogWitness::check_command(const OperationId& id, const Ending& expected, Or
 void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
                        RunResult& /*result*/) {
   if (oracles.violation()) return;
-  // Sort the queries by the index of the last log entry that their answer includes. Queries with
-  // the same index have seen the same state, so sort them by start time. Their order then agrees
-  // with real time.
+  // Sort the queries by the log index at which they read the state. Break ties by start time, so
+  // that the order agrees with real time.
   std::sort(queries_.begin(), queries_.end(), [](const Seen& a, const Seen& b) {
     return std::tuple(a.ending.index, a.ending.invoke_ns, a.id) <
            std::tuple(b.ending.index, b.ending.invoke_ns, b.id);

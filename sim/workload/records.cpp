@@ -111,9 +111,8 @@ class RecordsModel final : public StateMachine {
       }
       std::istringstream stream(plain);
       stream >> verb >> table;
-      // A request names its records by id ("put hosts h1@7") or by labels in braces ("put hosts
-      // {env = a}@7"). "@7" is an optional version. Read "h1@7" in the first case, and just "@7" in
-      // the second.
+      // Read the record's id and optional version, such as "h1@7". A request with labels in braces
+      // has no id, but may still have a version.
       if (begin == std::string_view::npos || text.substr(end + 1).starts_with('@')) stream >> id;
       const size_t at = id.find('@');
       if (at != std::string::npos) version = std::stoull(id.substr(at + 1));
@@ -216,9 +215,8 @@ std::string draw_command(uint64_t random) {
   };
   const bool by_selector = pick(random, 4, 4) == 0;
   std::string target = by_selector ? "{" + draw_selector(random) + "}" : draw_id(random);
-  // Make one command in four conditional: it is refused if the record's version is higher than the
-  // number after "@". Versions grow with every change, so more commands are refused later in the
-  // run.
+  // Add a random version limit, such as "@57", to one command in four. The command is refused if
+  // the record's version is higher.
   if (pick(random, 5, 4) == 0) target += fmt::format("@{}", pick(random, 6, 200));
   const std::string place = fmt::format("{} {}", draw_table(random), target);
   switch (pick(random, 7, 8)) {

@@ -79,8 +79,8 @@ class Workload {
   // Chooses a query, and writes it into `operation`. The choice must depend only on `random`, which
   // is a random number.
   virtual void draw_query(uint64_t random, ClientOperation& operation) const = 0;
-  // Chooses the command that the simulator sends at the end of the run, to test whether the nodes
-  // can still commit entries. Stores it in `operation`.
+  // At the end of a run, the simulator checks that the cluster can still commit a command. This
+  // function chooses that command and stores it in `operation`.
   virtual void choose_probe(ClientOperation& operation) const = 0;
   // Encodes `operation` as the bytes that the client sends: a query if operation.get() is true, and
   // otherwise a command. You may embed `id` in a command, to recognise that command in the Raft log
@@ -93,7 +93,7 @@ class Workload {
 
   // ---- Judging the answers
 
-  // Called for each entry of the log, in the order of the log, when the first node commits it.
+  // Tells the workload that `entry` has just been committed. Called once per entry, in log order.
   virtual void on_commit(const Entry& entry) { static_cast<void>(entry); }
   // Records how an operation has ended. Called once for each operation that was sent, at the latest
   // when the run ends.
@@ -115,8 +115,7 @@ class Workload {
 
   // ---- Words for the trace
 
-  // These functions describe a command, a query or a reply in words. Commands and queries have the
-  // format that request() returns.
+  // These functions turn the bytes of a command, query or reply into readable text for the trace.
   virtual std::string command_text(std::string_view command) const = 0;
   virtual std::string query_text(std::string_view query) const = 0;
   virtual std::string reply_text(std::string_view reply) const = 0;
@@ -126,9 +125,8 @@ class Workload {
   virtual void add_requests_to(Story& story) const { static_cast<void>(story); }
 };
 
-// Makes all later runs in this process simulate `machine`, instead of the state machine that their
-// parameters select. `requests` generates the commands and queries of the clients. Both arguments
-// must outlive all runs.
+// Makes all later runs test your own state machine, `machine`. `requests` generates what the
+// clients send. Both must outlive all runs.
 void set_state_machine(const StateMachine& machine, const SimpleWorkload& requests);
 
 // Creates the object that generates the clients' requests and checks the answers. Its type depends

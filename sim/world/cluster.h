@@ -13,7 +13,8 @@
 
 namespace tally::sim {
 
-// TallyCluster implements this for Tally's own nodes, and ForeignCluster for any other system.
+// The simulator can test Tally as well as other replicated systems. This interface hides the
+// differences. Its implementations are TallyCluster and ForeignCluster.
 class Cluster {
  public:
   virtual ~Cluster() = default;
@@ -52,8 +53,8 @@ class Cluster {
   virtual std::vector<uint32_t> left_behind(const std::vector<uint32_t>& /*running*/) const {
     return {};
   }
-  // Called before the simulator replaces the host's disk with an empty one. At this point, the old
-  // node might still be running, and the replacement can still be cancelled.
+  // Called just before the simulator tries to replace the host's disk with an empty one. The old
+  // node may still be running.
   virtual void before_new_disk(const Host& /*host*/) {}
   // Called when the host gets an empty disk. The old node has stopped, and no new one runs yet.
   virtual void on_new_disk(const Host& /*host*/) {}

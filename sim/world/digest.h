@@ -32,18 +32,18 @@ class Digest {
   // to differ. To limit memory use, no more marks are saved after this many events.
   static constexpr size_t kMarkCountMax = 100'000;
 
-  // Adds one value to the digest. This runs dozens of times per event, so it multiplies only once.
-  // The factor is odd, so that different values never give the same product.
+  // Adds `word` to the hash. This runs dozens of times per event, so the formula is kept cheap. The
+  // factor is odd, because an even one would lose bits.
   void fold(uint64_t word) { state_ = (std::rotl(state_, 29) ^ word) * 0x9e3779b97f4a7c15ULL; }
   void fold(std::string_view bytes) { fold(XXH3_64bits(bytes.data(), bytes.size())); }
   // Adds every field of the message to the digest.
   void fold(const Message& message);
 
-  // Call this after adding all values of an event. `event` is the event's number, counted from 1.
+  // Call this after all of an event's data has been hashed. `event` is 1 for the first event, 2 for
+  // the second, and so on.
   void end_event(uint64_t event) {
-    // `state_` is the running hash of all events. To find where two runs begin to differ, we save
-    // just 16 bits of it per event. Scramble it first, so that a difference in any of its 64 bits
-    // is likely to show up in those 16.
+    // Hash `state_` once more (draw() is a hash function), so that all its 64 bits affect the 16
+    // bits that we save below.
     value_ = draw(state_, event);
     // Save samples of the hash, which show where two runs begin to differ.
     if (event % kCheckpointInterval == 0) checkpoints_.push_back(value_);

@@ -74,26 +74,25 @@ enum class EventKind : uint8_t {
   // A client's timer expires. Event::who is the client, and Event::a is the timer's serial number.
   // The client ignores the event if a newer timer has replaced this one.
   kClientTimer,
-  // A fault begins. The event's field `a` is the fault's position in the run's list of faults (the
-  // plan).
+  // A fault begins. Event::a is its index in the list of planned faults.
   kFault,
   // Some faults act at regular intervals. For example, a flapping network link is cut, restored,
   // cut again, and so on. This event triggers one such step. Its field Event::a identifies the
   // fault, as an index into the run's list of faults.
   kFaultStep,
-  // A fault ends. `a` is the fault's position in the plan.
+  // A fault ends. Event::a is its index in the list of planned faults.
   kFaultEnd,
   // A run has two phases: first the simulator injects faults, and then the nodes must recover. In
   // the first phase, this event means that it is time to stop the faults. In the second, it means
   // that it is time to check the nodes' progress. The event carries no data.
   kPhase,
-  // A client that runs in the same process as a node begins its next read (see LocalReads). `who`
-  // is the node's host. The field `a` is unused.
+  // A client can run in the same process as a node (see LocalReads). This event makes the client on
+  // host `who` start a read. `a` is unused.
   kLocalRead,
 };
 
-// An event is a small plain value. It refers to a message or a disk call only by the number under
-// which SimNetwork or SimDisk stores it.
+// Events are small and cheap to copy. They do not contain messages or disk calls, only their ids.
+// The data itself stays in SimNetwork or SimDisk.
 struct Event {
   VirtualTime at;
   // 1 for the first event that was pushed, 2 for the second, and so on. Events with the same time
@@ -137,8 +136,7 @@ class EventQueue {
   // Tells the queue which event is being handled now. The queue records it as the cause of all
   // events that are pushed from now on.
   void set_current(uint64_t number) { current_ = number; }
-  // Returns the number of the event that scheduled `event`, or 0 if it was scheduled before the run
-  // began.
+  // Returns the number of the earlier event that caused `event`, or 0 if no event caused it.
   // REQUIRES: remember_origins() was called.
   uint64_t origin_of(const Event& event) const { return origins_[event.order - 1]; }
 

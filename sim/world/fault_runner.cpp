@@ -198,9 +198,8 @@ void FaultRunner::hold_link(Ongoing& ongoing, uint32_t from, uint32_t to) {
   if (from != to) ongoing.link_held[from * env_.hosts.size() + to] = true;
 }
 
-// Decides which network links the fault affects. Most faults affect the links between two sets of
-// hosts, which the plan calls targets and peers. If the plan names no peers, the peers are all
-// hosts except the targets.
+// Works out which network links the fault affects. For example, a partition that names only host 1
+// affects all links between host 1 and the other hosts.
 void FaultRunner::choose_links(size_t position) {
   const Fault& fault = env_.plan[position];
   Ongoing& ongoing = ongoing_[position];
@@ -242,9 +241,8 @@ void FaultRunner::choose_links(size_t position) {
   }
 }
 
-// Begins a network fault if `change` is 1, and ends it if `change` is -1. `position` is the fault's
-// index in the plan. The fault cuts, slows down or resets the links that choose_links() has
-// selected.
+// Turns a network fault on (`change` is 1) or off (`change` is -1). `position` is the fault's index
+// in the list of faults.
 void FaultRunner::apply_links(size_t position, int change) {
   const Fault& fault = env_.plan[position];
   const Ongoing& ongoing = ongoing_[position];
@@ -279,8 +277,8 @@ void FaultRunner::begin_messages(size_t position) {
   env_.network.strike(std::move(strike));
 }
 
-// Writes a trace line for each message that a fault has dropped, delayed or duplicated since the
-// last call. Also counts each such fault, once, in the statistics of faults that had an effect.
+// Reports the messages that faults have dropped, delayed or duplicated since the last call. Writes
+// them to the trace and updates the fault statistics.
 void FaultRunner::tell_struck_messages() {
   for (const SimNetwork::Struck& struck : env_.network.take_struck()) {
     const Fault& fault = env_.plan[struck.id];
@@ -294,8 +292,8 @@ void FaultRunner::tell_struck_messages() {
   }
 }
 
-// Records which hosts the fault affects, so that `tallysim explain` can show the fault as a cause
-// of what happens on these hosts later. Called when the fault begins and when it ends.
+// Records which hosts this fault affects, so that `tallysim explain` can trace later events on
+// these hosts back to the fault.
 void FaultRunner::touch_story(const Ongoing& ongoing) {
   if (env_.story == nullptr) return;
   for (const uint32_t number : ongoing.targets) env_.story->touch(number);
@@ -332,7 +330,7 @@ bool FaultRunner::strike(const Fault& fault, Host& host) {
       host.jump_clock(ms(fault.by_ms()));
       env_.oracles.on_clock_jump(ms(fault.by_ms()));
       return true;
-    // These faults change how the disk behaves until they end. set_disk_faults() applies them.
+    // Nothing to do here for these disk faults, because set_disk_faults() applies them later.
     case SLOW_DISK:
     case DISK_STALL:
     case DISK_FULL: return true;
@@ -389,7 +387,8 @@ void FaultRunner::tell_peers(const Host& gone, const std::vector<uint32_t>& peer
   }
 }
 
-// Damages the host's disk. Returns true if data was damaged, or if the fault took the host down.
+// Applies a fault that corrupts or erases data on the host's disk. Returns false if the fault had
+// no effect.
 bool FaultRunner::damage(const Fault& fault, Host& host) {
   std::vector<NodeId> intact;
   for (const auto& other : env_.hosts) {
@@ -508,9 +507,8 @@ bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   return down && acts_on(position, number);
 }
 
-// Applies all active faults to the host's disk. If several faults slow the disk down or limit its
-// space, the most severe one wins. A fault that crashes the node or fails a sync does so only once,
-// and is skipped afterwards.
+// Configures the host's disk according to all active faults. If several faults limit its speed or
+// space, the strictest limit wins.
 void FaultRunner::set_disk_faults(Host& host) {
   Host::DiskFaults faults;
   Host::CrashPoints points;
@@ -578,10 +576,11 @@ void FaultRunner::after_node_end(Host& host, Host::End end) {
     count_fired(position);
     if (fault.has_ordinal()) env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
-  // The node has stopped by itself, for example because a fault made a sync fail. Schedule a
-  // restart. If that fault is already over, nothing else would restart the node.
+  // If the node has shut itself down, for example after a disk error, schedule a restart. We cannot
+  // count on any other code to restart it.
   if (end == Host::End::kStopped) {
-    // This event does nothing if an active fault still keeps the node down.
+    // Try to restart the node now. The attempt does nothing if a fault still requires the node to
+    // stay down.
     env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
   set_disk_faults(host);

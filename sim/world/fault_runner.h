@@ -52,9 +52,9 @@ class FaultRunner {
   // Schedules the faults that begin at a fixed time. All other faults begin when their condition
   // becomes true.
   void schedule();
-  // These functions handle the events kFault, kFaultStep and kFaultEnd. `position` is an index into
-  // the run's list of faults. begin() starts that fault, and end() ends it. If the fault acts
-  // repeatedly, step() is called for each repetition.
+  // The simulator calls begin() when a fault starts, and end() when it is over. If the fault
+  // repeats, step() is called for each repetition. `position` is the fault's index in the list of
+  // faults.
   void begin(size_t position);
   void step(size_t position);
   void end(size_t position);
@@ -75,8 +75,8 @@ class FaultRunner {
 
   // Starts a node on the host, if the host is down and no active fault prevents the start.
   void start_node(Host& host);
-  // Call this after the host's node has run. If the node has crashed or stopped (`end` is not
-  // kNone), records which faults caused this, and makes sure that the node will be restarted.
+  // Call this after every call into a node. If `end` says that the node crashed or stopped, this
+  // function updates the fault statistics and makes sure that the node restarts later.
   void after_node_end(Host& host, Host::End end);
 
   // For each FaultKind, the number of faults of this kind that had an effect.
@@ -120,8 +120,8 @@ class FaultRunner {
     std::optional<uint32_t> subject;
     // The hosts that the fault acts on. Set when the fault begins.
     std::vector<uint32_t> targets;
-    // A network fault affects the links between two sets of hosts: `targets` and these `peers`. Set
-    // when the fault begins.
+    // The hosts on the other side of a network fault. For example, a partition separates `targets`
+    // from `peers`. Set when the fault begins.
     std::vector<uint32_t> peers;
     // True for each link that the fault acts on. The link from host A to host B has the index A *
     // (number of hosts) + B.

@@ -30,8 +30,8 @@ void FaultRunner::schedule() {
   }
 }
 
-// Counts a note (a trace event such as `became_leader`) for each fault that waits for such notes.
-// For example, a fault may wait for the third election.
+// Called when a node reports an event, such as becoming leader. Counts it for faults like "crash
+// after the third election".
 void FaultRunner::count_note(const Host& host, NoteKind kind) {
   for (size_t position = 0; position < ongoing_.size(); ++position) {
     Ongoing& ongoing = ongoing_[position];
@@ -53,8 +53,8 @@ void FaultRunner::count_note(const Host& host, NoteKind kind) {
   }
 }
 
-// Checks the faults that wait for a condition such as "node 2 leads". Called after each event while
-// there are such faults.
+// Some faults wait for a condition, such as "node 2 leads". Any event can make it true. So this
+// function checks the waiting faults after each event.
 void FaultRunner::check_conditions() {
   if (stopped_) return;
   for (size_t position = 0; position < ongoing_.size(); ++position) {
@@ -106,9 +106,9 @@ void FaultRunner::give_up(size_t position, const std::string& reason) {
                                  trigger_text(fault.trigger()), reason));
 }
 
-// Returns true if the fault's start condition is met now. If the condition is about one host,
-// stores that host in Ongoing::subject.
-// REQUIRES: the condition is a state, such as "node 2 leads", and not a trace event.
+// A fault can wait for a condition such as "a leader exists". Returns true if the condition holds
+// now, and remembers the host that met it, if any.
+// REQUIRES: the fault is not triggered by a trace event (count_note() handles those).
 bool FaultRunner::holds(size_t position) {
   const Condition& condition = env_.plan[position].trigger().when();
   Ongoing& ongoing = ongoing_[position];

@@ -155,8 +155,8 @@ bool Host::wake_node() {
   return end_callback();
 }
 
-// Called after the node's code has returned. Destroys the node if it has stopped by itself, or if
-// one of its disk calls has triggered a simulated crash. Returns true if the node still exists.
+// Call this after each call into the node. Destroys the node if it crashed or stopped during the
+// call. Returns true if it is still alive.
 bool Host::end_callback() {
   if (state_ == State::kDown) return false;
   if (crashing_ || !has_node()) {
@@ -198,8 +198,8 @@ void Host::set_deadline(Time deadline) {
 // Makes sure that a timer event is scheduled at or before the node's deadline.
 void Host::rearm() {
   if (deadline_ == kNever) return;
-  // If a timer event is already scheduled before the deadline, there is nothing to do. Testing this
-  // first avoids the slow division in first_at_or_after().
+  // The next line needs a slow division. We can skip it if a timer is already set to fire before
+  // the deadline, because no new timer is needed then.
   if (timer_at_ != VirtualTime::max() && local(timer_at_) < deadline_) return;
   const VirtualTime at = std::max(first_at_or_after(deadline_), env_.queue.now());
   // Nodes postpone their deadlines all the time, and a new timer event for each change would flood

@@ -104,9 +104,9 @@ class Host : public tally::Clock, private SimDiskHost {
     disk_.fail_next_sync(faults.sync_fails);
     disk_.set_capacity(faults.capacity);
   }
-  // Damages stored data in the way that `fault` describes. Returns a description of the damage for
-  // the trace, or an empty string if there was no data to damage.
-  // REQUIRES: this kind of fault damages data, that is, traits_of(fault.kind()).damages is true.
+  // Damages the data on this host's disk. Returns a description for the trace, or "" if there was
+  // nothing to damage.
+  // REQUIRES: `fault` is of a kind that damages data.
   virtual std::string damage(const Fault& fault);
   // Stores a copy of the disk's current content. The simulated fault OLD_COPY later replaces the
   // content of the disk with this copy, as if somebody had restored an old backup.
@@ -120,8 +120,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Returns true if this host's disk was replaced by an empty one, and its node is still waiting to
   // become a voter. Until then, the node does not count towards a quorum.
   virtual bool is_replaced() const { return false; }
-  // Returns this host's node in `members`, or null if it is not a member. An override may compare
-  // more than the id: in Tally, a node with a replaced disk is a different member.
+  // Looks up this host's node in `members` by id, and returns null if it is missing. Tally
+  // overrides this, because a node with a new disk keeps its id but counts as a different member.
   virtual const Member* find_in(const Members& members) const { return members.find(id()); }
   // Returns true if this host has a node, and that node is not waiting for the leader to repair its
   // damaged log. Only such nodes can form a quorum.
@@ -129,11 +129,12 @@ class Host : public tally::Clock, private SimDiskHost {
   // Says when the simulator should crash this host. A crash can happen before a disk write, after a
   // write, before a sync, or after a sync. The enum DiskPoint names these four moments.
   struct CrashPoints {
-    // One flag for each DiskPoint. For example, if the flag for kBeforeSync is set, the host
-    // crashes just before its next sync.
+    // There is one flag for each of four moments: before and after a write, and before and after a
+    // sync. If a flag is set, the host crashes at the next such moment.
     std::array<bool, 4> next{};
-    // For each kind of crash point, the occurrences at which the host crashes. For example, if
-    // ordinals[kBeforeSync] is {3}, the host crashes just before its third sync of the run.
+    // The host counts its disk writes and syncs over the whole run. It crashes when a count reaches
+    // a number listed here. For example, ordinals[kBeforeSync] = {3} means "crash just before the
+    // third sync".
     std::array<std::set<uint64_t>, 4> ordinals;
   };
   void set_crash_points(CrashPoints&& points) { crash_points_ = std::move(points); }
@@ -185,10 +186,10 @@ class Host : public tally::Clock, private SimDiskHost {
   const SimDisk& disk() const { return disk_; }
   // How many times a node was started on this host.
   uint64_t start_count() const { return start_count_; }
-  // Says whether the node crashed or stopped when it last ran:
-  // - kNone: neither. The node is still running.
-  // - kCrashPoint: the node reached a disk call at which the simulator crashes the host.
-  // - kStopped: the node stopped by itself, for example because a sync failed.
+  // A node can go down while its code is running. This enum says why:
+  // - kNone: it did not go down.
+  // - kCrashPoint: the simulator crashed the host during a disk call.
+  // - kStopped: the node shut itself down, for example because a sync failed.
   enum class End : uint8_t { kNone, kCrashPoint, kStopped };
   // Returns how the node has ended: by a crash, or by stopping itself. Returns kNone if neither has
   // happened. Each end is reported only once, so the next call returns kNone.
@@ -211,16 +212,16 @@ class Host : public tally::Clock, private SimDiskHost {
   // REQUIRES: the node's log contains the entry.
   virtual Term term_at(LogIndex index) const = 0;
   virtual std::string entry_text(LogIndex index) const = 0;
-  // Describes what the node knows about its followers. Returns an empty string if the node does not
-  // lead, or does not show its followers to the simulator.
+  // A leader keeps track of each follower's progress. This function returns that progress as text.
+  // By default, and on nodes that are not the leader, the text is empty.
   virtual std::string followers_text() const { return {}; }
   // Lists the open client sessions of the node. Returns an empty string if there are none.
   virtual std::string sessions_text() const { return {}; }
   // Returns what the node reported when it last ran, such as "became leader". These reports appear
   // in the trace.
   virtual const std::vector<Note>& last_notes() const = 0;
-  // Returns a description of what the node did when it last ran, such as "became leader". `causes`
-  // says why the node ran. The trace prints both, so the description need not repeat `causes`.
+  // A trace line has the form "what the node received -> what the node did". This function returns
+  // the right half. It gets the left half as `causes`, so that it can avoid repeating it.
   virtual std::string step_text(const std::string& causes) const = 0;
 
   // Returns the current time on this host's own clock, which may be wrong.
@@ -256,9 +257,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // start: 4 if the damage happened after the third start. It is 0 if there is no damage, or the
   // node has recovered.
   uint64_t damage_shows_at_ = 0;
-  // An old copy of the disk, made by copy_disk(). A fault of kind OLD_COPY later puts it back. A
-  // fault of kind NEW_DISK discards it, because the host then runs a new node, to which the copy
-  // does not belong.
+  // An earlier copy of the disk's files, used to simulate an operator who restores an old backup.
+  // Replacing the disk discards the copy.
   std::optional<SimDisk::Files> copy_;
 
  private:
@@ -271,7 +271,8 @@ class Host : public tally::Clock, private SimDiskHost {
 
   // Returns what this host's clock shows at the virtual time `at`.
   Time local(VirtualTime at) const;
-  // Returns the first virtual time at which this host's clock shows `local_time` or later.
+  // Converts a time on this host's clock to the simulator's time. Rounds up, so that a timer never
+  // fires early.
   VirtualTime first_at_or_after(Time local_time) const;
   void rearm();
   bool wake_node();
@@ -300,8 +301,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // True if a wake-up of the node (an event of kind kWake) is already scheduled. New input then
   // needs no further wake-up, because the node handles all waiting input at once.
   bool wake_pending_ = false;
-  // When input arrives, the host may wait for a random time before it wakes the node. This field
-  // counts these waits. The random time is computed from the count, so that each wait differs.
+  // How many wake-ups have been scheduled so far. Used only as an input to the random number
+  // generator that picks the delay of each wake-up.
   uint64_t wake_count_ = 0;
   // Events that arrived while the host was paused, in order.
   std::vector<Event> stalled_;

@@ -84,9 +84,9 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  // Can the undamaged nodes elect a leader? are_quorum() says yes if every node sees them as a
-  // majority of the group. But a node that has missed a membership change may wrongly disagree. So
-  // also ask are_able(), which says yes if some candidate could get enough votes.
+  // Check whether the undamaged nodes can elect a leader. Usually, it is enough to ask whether they
+  // form a quorum. But nodes can disagree about who the members are, so also check whether any
+  // candidate could win (are_able()).
   if (env_.oracles.are_quorum(whole) || are_able()) {
     // A node that has lost its term and vote can be repaired only with the help of all other nodes.
     // `all` says whether that help is available: every node takes part, and all but one are
@@ -129,12 +129,12 @@ void LivenessPhase::set_goal(Goal goal) {
   wait_for_work();
 }
 
-// Schedules a check at `deadline_`, and records how far the nodes have got, so that later progress
-// can be noticed.
+// Starts waiting for the nodes to make progress. Remembers their current state for comparison, and
+// schedules a check at the deadline.
 void LivenessPhase::wait_for_work() {
   env_.queue.push(deadline_, EventKind::kPhase, 0);
-  // Find the highest log index on any node. Only entries up to this index will count as progress,
-  // because clients' retries add new entries even when the cluster is stuck.
+  // Remember where the longest log ends now. Later entries do not count as progress, because client
+  // retries make the logs grow even in a stuck cluster.
   work_end_ = LogIndex(0);
   for (const uint32_t number : healed_) {
     const Host& host = *env_.hosts[number];
@@ -326,8 +326,8 @@ void LivenessPhase::on_deadline() {
     return;
   }
   if (goal_ != Goal::kStay) {
-    // Clients that keep repeating their requests can build up a backlog that makes a correct
-    // cluster miss its deadline. So a backlog earns extra time, but only once.
+    // The nodes have not recovered in time. But the leader may just be working through a backlog of
+    // client retries, which is not a bug. In that case, extend the deadline, but only once.
     if (give_up_on_left_behind() ||
         (has_backlog() && !std::exchange(has_waited_for_backlog_, true))) {
       deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
@@ -342,11 +342,11 @@ void LivenessPhase::on_deadline() {
   const bool has_stayed =
       leads != nullptr && leads->id() == leader_ && leads->status().term == leader_term_;
   if (has_better_voter()) {
-    // The leader should hand leadership over, because another voter has a higher priority. This can
-    // take a while, so report a violation only after a time limit.
+    // A voter with a higher priority should take over as leader. That can take a while, so do not
+    // fail the run until the time limit has passed.
     if (env_.queue.now() < *equal_since_ + timeout_max() * kPriorityTimeouts) {
-      // If the leader is still the same, check again later. Otherwise, first wait until all nodes
-      // have caught up with the new leader.
+      // If the leader has stayed, keep watching it (kStay). If it has changed, wait for all nodes
+      // to catch up with the new leader (kEqual).
       return set_goal(has_stayed ? Goal::kStay : Goal::kEqual);
     }
     env_.oracles.violate(
@@ -368,8 +368,8 @@ void LivenessPhase::on_deadline() {
                                                  leads->status().term.value())));
 }
 
-// Returns true if the leader should hand leadership over, because a voter has a higher leadership
-// priority than the leader's (leader_priority_). Only running voters with an undamaged log count.
+// Returns true if a running, undamaged voter has a higher priority than the leader, and so should
+// become the leader instead.
 bool LivenessPhase::has_better_voter() const {
   // A node that was removed from the group may still have an old list of members. So use the list
   // of the node that has applied most of the log.

@@ -60,18 +60,17 @@ class LivenessPhase {
   // Once the faults have ended, call this for each event that a node reports, such as "received a
   // piece of a snapshot".
   void see_note(const Host& host, const Note& note);
-  // After the faults, the nodes must reach a series of goals, such as committing a command, each by
-  // a deadline. Call this after every event during that time. If the current goal is reached, it
-  // sets the next one. Otherwise, it extends the deadline if the nodes have made progress.
+  // Call this after every event once the faults have ended. If the nodes have reached their current
+  // goal, such as committing a command, it sets the next goal. Partial progress extends the
+  // deadline.
   void after_event();
   // After the faults, the nodes must complete several tasks, such as committing a command, each by
   // a deadline. This class schedules an event of kind kPhase for each deadline. Call this function
   // when that event fires. It decides whether the nodes have passed, have failed, or get more time.
   void on_deadline();
 
-  // Returns true once the simulator has finished checking that the nodes recover from the faults.
-  // Either they have recovered, or the check was abandoned because no leader can be elected (see
-  // is_excused()).
+  // After the faults, the simulator waits for the nodes to recover. Returns true when that wait is
+  // over, because they have recovered or because recovery is impossible (see is_excused()).
   bool is_over() const { return goal_ == Goal::kNone; }
   // Returns true if the nodes made no progress, but are not to blame for it: no leader could have
   // been elected, for example because too many nodes were damaged. The run does not fail in this
@@ -105,16 +104,16 @@ class LivenessPhase {
   const Env env_;
   Goal goal_ = Goal::kNone;
   bool excused_ = false;
-  // True if the nodes were already given extra time to make progress, because the leader had a
-  // backlog of requests (see has_backlog()). This is allowed only once.
+  // A leader with a backlog of requests may miss the deadline without being stuck. It then gets
+  // extra time, but only once. This flag is set when it has had that extra time.
   bool has_waited_for_backlog_ = false;
-  // After the faults have ended, the simulator checks that the leader stays in office. But a fault
-  // may have started a leadership transfer at the last moment. This flag is set if a node is told
-  // to take over shortly after the faults end. It excuses one change of leader.
+  // Once the faults are over, a change of leader normally fails the run. But a leadership transfer
+  // may still have been under way when the faults ended. If so, this flag is set, and one change is
+  // allowed.
   bool is_old_transfer_ = false;
   VirtualTime begun_at_{};
-  // The hosts that the simulator has reconnected and restarted for this last phase of the run. They
-  // must now make progress. The list holds host numbers (counted from 0), in ascending order.
+  // The hosts that were brought back up after the faults, and must now recover. Holds host numbers
+  // (from 0), sorted.
   std::vector<uint32_t> healed_;
   // The deadline for the nodes' current task. For most tasks, such as committing a command, the
   // deadline is extended whenever the nodes make progress. The last task (kStay) is to keep the
@@ -131,9 +130,8 @@ class LivenessPhase {
   // For each host, the highest-numbered snapshot piece that it has received. Receiving further
   // pieces counts as progress, so that a long snapshot transfer does not fail the run.
   std::vector<uint64_t> pieces_;
-  // The leader at the time when the nodes had recovered from the faults, with its term and
-  // priority. The simulator later checks that this node still leads in the same term, unless a
-  // voter has a higher priority.
+  // The node that is expected to remain the leader, with its term and priority. Only a voter with a
+  // higher priority may replace it.
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;

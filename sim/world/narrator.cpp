@@ -13,8 +13,8 @@ namespace {
 
 // Returns what a successful answer contains.
 std::string value_in(const ClientResponse& response, const Workload& workload) {
-  // For two kinds of requests, the result is a log index and `reply` is empty: asking for a read
-  // index, and opening a session (the index serves as the session's number).
+  // Some requests, such as opening a session, return only a log index and leave `reply` empty. Show
+  // that index as the result.
   if (response.reply.empty()) return fmt::format("{}", response.index.value());
   return workload.reply_text(response.reply);
 }
@@ -218,8 +218,8 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   if (const auto* request = std::get_if<ClientRequest>(&packet.message)) {
     const std::string text = request_text(*request, workload_);
     requests_[{packet.from.value(), request->request_id}] = text;
-    // Write a trace line only for requests that come directly from a client. When a node forwards a
-    // request to the leader, the trace already shows this in a line about that node.
+    // Print only requests sent by clients. Requests that nodes forward already appear elsewhere in
+    // the trace.
     if (!is_client(packet.from)) return;
     // The lowest bits of a request id hold the number of the attempt: 1 for the first attempt, and
     // 2 or more for a retry.
@@ -230,9 +230,8 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   }
   const auto* response = std::get_if<ClientResponse>(&packet.message);
   if (response == nullptr || response->outcome != Outcome::kOk) return;
-  // Each time a node runs, the trace gets one line of the form "causes -> effects". Sending this
-  // answer is one of the effects. So add it to the text that is being collected for the sender's
-  // line, which step() prints later.
+  // Do not print the response yet. Add it to the sending node's pending trace line, which is
+  // printed when the node has finished running.
   Pending& node = pending(packet.from.value() - 1);
   const std::string request = request_of(packet);
   std::string text = fmt::format("answers {}: {}", to, value_in(*response, workload_));

@@ -45,9 +45,8 @@ class Narrator {
     return __builtin_expect(reader_ != nullptr || story_ != nullptr, false);  // sweeps have neither
   }
 
-  // The trace shows what a node reacted to and what it did, in the form "cause -> effect". Use the
-  // next three functions to record the cause, such as "its timer went off", before you call the
-  // node. Causes that the node handles together share one line.
+  // The next three functions record a node's inputs, such as a message or a timeout, for its next
+  // trace line. Call them before the node handles the input.
   // REQUIRES: tracing is on (on() returns true).
 
   // Call this before the node handles a message. The trace will name the message as the reason why
@@ -68,18 +67,18 @@ class Narrator {
   // response. If the node did nothing worth reporting, the line is skipped, unless `always` is
   // true.
   void step(VirtualTime at, const Host& host, bool always);
-  // Writes the trace line for a failed CHECK, whose message is `why`. Call this instead of step(),
-  // because the failure keeps the node from finishing its step.
+  // Call this when a CHECK has failed. It writes the error message `why` to the trace, and names
+  // the node that was running, if any.
   void step_fails(VirtualTime at, const std::string& why);
   // Records that no node's code is running any more. Call this at the end of each event. Otherwise,
   // if a CHECK failed later, the trace would wrongly blame the node that ran last.
   void end_event() { acting_ = kNobody; }
 
-  // Call this when a node or client has sent a message. Only requests from clients and successful
-  // answers from nodes are added to the trace.
+  // Call this whenever a node or client sends a message. Most messages are not printed. The trace
+  // shows only the clients' requests and the successful answers.
   void sent(VirtualTime at, const Packet& packet);
-  // Call this for every message that has arrived or was lost. It prints nothing. It only stores the
-  // message in `story_`, from which reports about the run are made later.
+  // Saves the fate of a message (delivered or lost) for the reports made after the run. Call this
+  // for every message. It prints nothing.
   void message_ends(VirtualTime at, const Packet& packet, MessageType type, VirtualTime sent_at,
                     MessageFate fate);
   // Reports a message that was lost at the moment of sending. `by_chance` says why:
@@ -89,24 +88,22 @@ class Narrator {
   // Call this when a message was lost on its way, because its link was cut or reset after the
   // message had been sent.
   void lost_under_way(VirtualTime at, const Packet& packet);
-  // Call this when a message has arrived but is discarded, because its sender or its receiver does
-  // not accept the other as a member (see Cluster::admit()).
+  // Writes to the trace that a message was ignored, because one of the two nodes does not accept
+  // the other as a member of the group.
   void ignored(VirtualTime at, const Packet& packet);
-  // Writes to the trace that a client has received an answer. `late_by` is normally 0. For an
-  // unusually late answer, it is the time that the answer has spent in the network.
+  // Adds a trace line for an answer that has reached a client. If `late_by` is not 0, the line ends
+  // with "sent <late_by> ms ago".
   void client_receives(VirtualTime at, const Packet& packet, Duration late_by);
 
-  // Adds the line `text` to the trace. `who` is its subject, such as "client 0".
-  // - `noise`: true if the line reports a randomly lost message. `tallysim explain` treats such
-  //   losses as possible causes of a failure.
-  // - `notes`: the events that the node has just reported, such as `became_leader`.
+  // Writes one trace line about `who`, such as "client 0". Set `noise` if the line reports a random
+  // message loss. Pass any events that the line reports, such as `became_leader`, in `notes`.
   void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
             std::vector<NoteKind> notes = {});
 
  private:
   static constexpr size_t kNobody = ~size_t{0};
-  // Each time a node runs, the trace can get one line of the form "causes -> effects". This struct
-  // collects the text for that line. After the node has run, step() prints and clears the text.
+  // The trace shows a node's inputs and its reactions on one line: "causes -> effects". The parts
+  // become known one by one. This struct collects them until the line is printed.
   struct Pending {
     std::string causes;
     // Describes the node's outgoing messages for the trace. Only two kinds of messages are
@@ -131,14 +128,13 @@ class Narrator {
   TraceReader reader_;
   Story* story_;
   const Workload& workload_;
-  // For each host: the text that has been collected for its next line in the trace, such as the
-  // messages that its node has received.
+  // For each host, the trace text that has been collected but not printed yet.
   std::vector<Pending> pending_;
   // The number of the host whose node is running now, or kNobody. If a CHECK fails, the trace names
   // this node.
   size_t acting_ = kNobody;
-  // The text of every request sent so far, so that the trace can say what an answer is about. The
-  // key consists of the sender's endpoint and the request id that the sender chose.
+  // The text of every request sent so far, keyed by (sender, request id). Used to print each answer
+  // together with its request.
   std::map<std::pair<uint64_t, uint64_t>, std::string> requests_;
 };
 

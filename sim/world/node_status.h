@@ -37,8 +37,8 @@ struct NodeStatus {
   bool is_repairing = false;
   // True if the node has forgotten its term and its vote, because its disk is damaged.
   bool votes_lost = false;
-  // The node's priority as a leader. When all faults are over, the voter with the highest priority
-  // must become the leader.
+  // How strongly this node is preferred as the leader. Once the faults have ended, the voter with
+  // the highest priority must become the leader.
   uint64_t priority = 0;
   // How many sessions of clients are open in the state of the node.
   size_t session_count = 0;

@@ -13,15 +13,16 @@
 
 namespace tally::sim {
 
-// A client request that played a part when a run broke one of the rules that the simulator checks.
+// When the simulator finds a bug, such as a command that was executed twice, it lists the client
+// requests involved. This struct describes one of them.
 struct InvolvedRequest {
   uint32_t client = 0;
   // When the client first sent the request, and when it got the answer, in nanoseconds of virtual
   // time. `return_ns` is empty if there was no answer.
   int64_t invoke_ns = 0;
   std::optional<int64_t> return_ns = {};
-  // A few words with which the trace describes the request, such as "get c0" for a read of the
-  // counter c0. `tallysim explain` searches the trace for them to find the lines about the request.
+  // The request as it appears in the trace, such as "get c0". Used to search the trace for the
+  // lines about this request.
   std::string words = {};
 };
 
@@ -39,8 +40,8 @@ struct Violation {
   uint64_t event = 0;
   // The client operations that are involved in the violation, as positions in the history.
   std::vector<size_t> operations = {};
-  // The client requests that played a part in breaking the rule. Empty if the run tests the counter
-  // state machine, because such runs list their requests in the field `operations` instead.
+  // The client requests that are involved in the violation. Runs that test counters leave this
+  // empty, and use `operations` instead.
   std::vector<InvolvedRequest> requests = {};
   // The index of the log entry that the violation is about, or 0 if it is not about a single entry.
   LogIndex entry = {};
@@ -57,18 +58,16 @@ struct MemberChanges {
   uint64_t abandoned = 0;
 };
 
-// This is only the interface. The rules are in sim/tally/tally_oracles.h for Tally's own nodes, and
-// in sim/foreign/general_oracles.h for other systems.
+// The interface for checking that the simulated nodes behave correctly. Implemented in
+// sim/tally/tally_oracles.h for Tally, and in sim/foreign/general_oracles.h for other systems.
 class Oracles {
  public:
   virtual ~Oracles() = default;
 
   // The first violation of the run, or nullopt if there is none.
   const std::optional<Violation>& violation() const { return violation_; }
-  // Reports that a rule was broken. Other classes may call this too. Only the first report of a run
-  // is stored.
-  //
-  // Calls are rare, so `cold` lets the compiler optimise callers for the case without a violation.
+  // Reports that a rule was broken. Only the first report of a run is kept. Marked `cold` because
+  // it is rarely called.
   [[gnu::cold]] void violate(std::string_view oracle, std::string_view clause, std::string message,
                              std::vector<size_t> operations = {},
                              std::vector<InvolvedRequest> requests = {}, LogIndex entry = {});
@@ -81,12 +80,12 @@ class Oracles {
 
   // Returns the highest log index that any node has committed.
   virtual LogIndex committed_index() const = 0;
-  // Returns true if the nodes in `ids` form a quorum in every node's list of members. These lists
-  // can differ during a membership change. Nodes that have no list yet are ignored.
+  // During a membership change, the nodes can have different member lists. This function returns
+  // true only if `ids` is a quorum according to all of these lists. Empty lists are ignored.
   virtual bool are_quorum(const std::vector<NodeId>& ids) const = 0;
   virtual MemberChanges member_changes() const { return {}; }
-  // Call this when a fault has set the clock of one host forward by `by`. The time in the log
-  // entries may then jump forward, too.
+  // Call this when the simulator sets a host's clock forward, so that the resulting jump in the
+  // log's timestamps is not reported as a bug.
   virtual void on_clock_jump(Duration /*by*/) {}
   // Call this when a node tells a client that its session has expired. This class then checks that
   // the session is really no longer open. `index` is the log entry at which the node decided this

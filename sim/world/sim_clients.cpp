@@ -192,8 +192,8 @@ void SimClients::on_operation(uint32_t number, uint64_t lane_number) {
       percent(bits(lane.id.lane, lane.id.sequence, kLeave), params_.workload().leave_percent());
   if (leaves && client.client->open_count() == 0) client.client->leave_session();
   if (params_.raft().limits_ms() > 0) {
-    // In a real server, an operator can change the timeout of a Client that is already in use. To
-    // test this, halve the operation timeout at random, for 25 % of the operations.
+    // Test that the timeout can be changed at runtime, as in a real server: use half the timeout
+    // for 25 % of the operations, and the full timeout otherwise.
     const int halves = percent(bits(lane.id.lane, lane.id.sequence, kHurry), 25) ? 1 : 2;
     client.client->set_timeouts(ms(params_.workload().attempt_timeout_ms()),
                                 ms(params_.workload().operation_timeout_ms()) * halves / 2);
@@ -239,13 +239,12 @@ Bytes SimClients::command_of(const Lane& lane) const {
   return Bytes::passing(work_.request(lane.id, lane.operation));
 }
 
-// Creates the request for the client's current command, `lane.operation`.
-// REQUIRES: the operation is a command.
+// Builds the request that the client sends to execute `lane.operation`.
+// REQUIRES: the operation is a command, not a read.
 Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   Client::Execute execute{command_of(lane)};
-  // The nodes need a way to recognise a retry. Normally, the request carries a sequence number for
-  // that. If the nodes have no client sessions, or if this operation is meant to test keys, give it
-  // a random id (an idempotency key) instead.
+  // These requests do not use a session, so they have no sequence number by which to recognise a
+  // retry. Give them a random idempotency key instead.
   if (!has_sessions_ || lane.operation.manner() == ClientOperation::KEYED ||
       lane.operation.manner() == ClientOperation::ASKED) {
     const uint64_t key = bits(lane.id.lane, lane.id.sequence, kKey);
@@ -290,8 +289,8 @@ void SimClients::guess_session(uint32_t number, const Lane& lane) {
 
 // Returns the secret for a new session, which keeps other clients from using that session.
 Bits128 SimClients::session_secret(const Lane& lane) const {
-  // A session's secret works like a password. Compute it from the seed and the id of the operation
-  // that opens the session, so that it looks random but can be computed again later.
+  // Derive the secret from the seed and the operation's id. It then looks random, but a second call
+  // for the same operation returns the same secret.
   const uint64_t secret = bits(lane.id.lane, lane.id.sequence, kSecret);
   return {secret, draw(secret, 0)};
 }
@@ -314,9 +313,8 @@ void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
   const Duration restart_max = ms(params_.workload().attempt_timeout_ms());
   const Duration drawn(static_cast<int64_t>(scale(bits(lane.id.lane, lane.id.sequence, kRestart),
                                                   static_cast<uint64_t>(2 * restart_max.count()))));
-  // Schedule the client's restart: immediately in half of the cases, otherwise after a random
-  // delay. After an immediate restart, the client's next request races with the one that it has
-  // just sent, often at a different node.
+  // Schedule the client's restart. Half of the time it restarts at once, to test a retry that races
+  // with the original request.
   queue_.push(queue_.now() + std::max(Duration(0), drawn - restart_max),
               EventKind::kClientOperation, number, lane_number);
 }
@@ -332,8 +330,8 @@ void SimClients::resume(uint32_t number, uint64_t lane_number) {
   flush(number);
 }
 
-// Sends an extra request, such as a forged one, to a random node. It bypasses the client's normal
-// handling of requests, so it is never repeated, and its answer is ignored.
+// Sends a request to a random node and forgets about it: there are no retries, and the answer is
+// ignored.
 template <class Operation>
 void SimClients::send_once(uint32_t number, const Lane& lane, Operation operation) {
   ClientRequest request;
@@ -374,27 +372,27 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // The prober only wants to know whether the nodes can commit a log entry, not whether its command
-  // succeeds. Assuming that the request is valid, the nodes commit it first, and only then accept
-  // or reject it. So either answer will do.
+  // A rejection also proves that the cluster can commit, because a valid request is committed to
+  // the log before it is accepted or rejected.
   const bool decided = response.outcome == Outcome::kOk || response.outcome == Outcome::kRejected;
   if (prober && decided) probe_done_ = true;
-  // Save the session for check_expired(), because on_response() may reset it.
+  // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
   client.client->on_response(now(), node_of(envelope.from), response);
   if (response.reason == Reason::kExpired) check_expired(client, session, response.index);
   flush(number);
 }
 
-// Called after `client` has handled the answer "session expired". Lets the oracles check that the
-// session was really closed at `index`, the log index in that answer.
+// A node has answered "session expired", and `client` has already handled this answer. This
+// function checks that the node told the truth. `index` is the log entry at which the node made its
+// decision.
 void SimClients::check_expired(SimClient& client, const SessionId& own_session, LogIndex index) {
   const auto& sends = client.client->sends();
   const bool left = std::any_of(sends.begin(), sends.end(), [](const Client::Send& send) {
     return std::holds_alternative<CloseSessionRequest>(send.request.operation);
   });
-  // If the client has just dropped its session because a node said it had expired, check that the
-  // node was right. Skip the check if the client is closing the session anyway (`left`).
+  // If the client has lost its session without asking to close it, verify that the session has
+  // really expired.
   if (!left && client.client->session() != own_session) oracles_.on_expired(own_session, index);
   // A simulated client can have two sessions: its normal one, which was checked above, and an extra
   // one for testing client restarts. Now do the same check for the extra session: if a node said
@@ -424,12 +422,12 @@ void SimClients::on_broken(uint32_t client, NodeId node) {
 
 bool SimClients::take_timer(uint32_t number, uint64_t generation) {
   SimClient& client = clients_[number];
-  // Ignore the event if a newer one has replaced it.
+  // Only the most recently scheduled timer event counts. Ignore older ones.
   if (generation != client.timer_generation) return false;
   client.timer_at = VirtualTime::max();
   if (now() >= client.client->deadline()) return true;
-  // The client has postponed its deadline since this timer event was scheduled. So do not wake the
-  // client yet. flush() schedules a new timer event for the new deadline.
+  // The timer fired too early, because the deadline has moved since it was set. flush() sets the
+  // timer again, for the new deadline.
   flush(number);
   return false;
 }
@@ -551,8 +549,8 @@ void SimClients::record(Client::Done& done, Lane& lane) {
   lane.open = false;
   const std::optional<Time> sent_before = std::exchange(lane.sent_before, {});
   const std::optional<Time> first_sent_at = sent_before ? sent_before : done.first_sent_at;
-  // The client never sent a request for this operation. Count it as failed, but do not record it,
-  // because it cannot have had any effect.
+  // An operation that was never sent cannot have had any effect. Count it as failed, and leave it
+  // out of the history.
   if (!first_sent_at) return count(Operation::Status::kFailed);
   // If the client had already sent this command earlier, that first request may have been executed.
   // So even if the latest request ended with "not applied" or "expired", the outcome is unknown.

@@ -28,10 +28,8 @@ class Oracles;
 // The maximum number of operations that one client can have in flight. Each runs in its own lane,
 // which works like a thread of the client.
 inline constexpr uint64_t kLanesPerClient = 16;
-// Each client has up to 16 simulated threads, called lanes. They are numbered across all clients: 1
-// to 16 belong to client 0, 17 to 32 to client 1, and so on. This function converts a lane number
-// to the client's number. Use it on the `client` field of a recorded operation, which really holds
-// a lane number.
+// Returns the client that owns a lane (a simulated client thread). Lanes 1 to 16 belong to client
+// 0, lanes 17 to 32 to client 1, and so on.
 inline uint32_t client_of_lane(uint64_t number) {
   return static_cast<uint32_t>((number - 1) / kLanesPerClient);
 }
@@ -53,9 +51,8 @@ class SimClients {
              EventQueue& queue, SimNetwork& network, Oracles& oracles, Workload& work,
              bool has_sessions);
 
-  // Schedules the first operation in each lane (simulated thread) of each client. The last client
-  // is left out. It is reserved for probe(), which tests at the end of the run whether the nodes
-  // still work.
+  // Starts the clients by scheduling their first operations. Skips the last client, which is
+  // reserved for a final health check of the cluster.
   void start();
   // Prevents all clients from beginning new operations. Operations in flight continue.
   void stop() { stopped_ = true; }
@@ -71,8 +68,8 @@ class SimClients {
   // Call this when a client has sent a request to a node that is down. After a short delay, the
   // client notices that its connection is broken.
   void on_refused(uint32_t client, NodeId node);
-  // Starts the next operation on one of the client's simulated threads, `lane`. If that thread
-  // still has an unfinished operation from before a client restart, resumes that operation instead.
+  // Starts the client's next operation, or resumes one that was interrupted by a simulated restart.
+  // `lane` says which of the client's threads runs it.
   void on_operation(uint32_t client, uint64_t lane);
   // Call this when a client's timer event arrives. Returns true if it is time to wake the client,
   // in which case the caller must call on_timer().
@@ -98,8 +95,8 @@ class SimClients {
     uint64_t total() const { return ok + unknown + rejected + failed; }
   };
   const Counts& counts() const { return counts_; }
-  // Returns all operations that have begun, oldest first. To repeat them in another run, pass this
-  // list to the constructor as `given`.
+  // Returns the operations that the clients have started so far, oldest first. Another run can
+  // replay them by passing this list to the constructor.
   std::vector<ClientOperation> begun() const;
   // The number of clients, including the prober.
   uint32_t client_count() const { return static_cast<uint32_t>(clients_.size()); }
@@ -108,18 +105,16 @@ class SimClients {
   // A lane works like a thread of a client: it executes one operation after the other. Lanes run in
   // parallel, so a client with three lanes can have three operations in flight.
   struct Lane {
-    // The id of the most recently started operation. It consists of the number of this lane (a
-    // simulated client thread) and a counter that goes up with each operation.
+    // The id of the operation that is running now, or that ran last.
     OperationId id;
     // True while `operation` is in flight.
     bool open = false;
     ClientOperation operation;
-    // The idempotency key of the current command: a random id by which the nodes recognise a
-    // repeated request. Only some commands have one (see as_request()).
+    // The current command's idempotency key, if it has one. A retry carries the same key, so that
+    // the nodes do not execute the command twice.
     Client::Execute::Keyed key;
-    // The simulator sometimes restarts a client right after it has sent a command. To retry the
-    // command safely, the client needs the same session and sequence number as before, so they are
-    // saved here. A sequence number of 0 means that the command has not been sent yet.
+    // The command's session and sequence number, saved so that the client can safely retry after a
+    // restart. The sequence number is 0 until the command is sent.
     Client::Execute::Numbered numbered;
     // Suppose the client sends a command at 10 ms, and at 50 ms starts over: it resends the command
     // or asks whether it was executed. The operation must be recorded as starting at 10 ms, because
@@ -135,8 +130,8 @@ class SimClients {
     // True if the connection is broken, but the client has not noticed yet. The event in which it
     // will notice is already scheduled.
     bool breaking = false;
-    // True if the client's next attempt to connect to this node will fail. flush() then drops the
-    // requests that are queued for the node, and calls Client::on_unreached().
+    // Simulates a refused connection. If true, the client's next requests to this node are dropped,
+    // and the client is told that it could not reach the node.
     bool refuses = false;
     uint64_t broken_count = 0;
   };
@@ -151,9 +146,8 @@ class SimClients {
     // previous sequence number (ClientOperation::REUSED). It does this at most once per sequence
     // number. This flag is true if it has already done so for the latest number.
     bool newest_reused = false;
-    // In some operations (ClientOperation::RESUMED), the client restarts while it waits for an
-    // answer, and then continues in the same session. This is the session for those operations. Its
-    // number is 0 if it is not open.
+    // The session for testing client restarts: the client sends a command in it, restarts, and
+    // retries in the same session. Session number 0 means "not open".
     SessionId kept_session;
     // The sequence number for the next request in `kept_session`. Like the session, this number
     // survives a restart of the client.
@@ -179,8 +173,8 @@ class SimClients {
   Bytes command_of(const Lane& lane) const;
   Client::Execute as_request(SimClient& client, Lane& lane);
   void guess_session(uint32_t client, const Lane& lane);
-  // Returns true if the current operation is still waiting for its session to open, and so has not
-  // sent its command yet. Only operations that test a client restart (RESUMED) have this step.
+  // An operation that tests a client restart (RESUMED) first opens a session, and then sends its
+  // command. Returns true during the first step.
   static bool opens_session(const Lane& lane) {
     return lane.operation.manner() == ClientOperation::RESUMED && lane.numbered.sequence == 0;
   }

@@ -14,8 +14,8 @@ namespace {
 // The other bits are a sequence number, which keeps the id unique when the position is reused.
 constexpr uint64_t kSlotBits = 16;
 constexpr uint64_t kSlotMask = (uint64_t{1} << kSlotBits) - 1;
-// A run fails if a node has more unfinished disk calls than this. A correct node has only a few.
-// Without the limit, a node whose calls multiply would go unnoticed for a long time.
+// A run fails if a node has more unfinished disk calls than this. A correct node has only a few, so
+// this catches runaway nodes early.
 constexpr uint64_t kCallsInFlightMax = 4096;
 static_assert(kCallsInFlightMax <= kSlotMask);
 
@@ -29,7 +29,7 @@ void SimDisk::set_client(DiskClient* client) { client_ = client; }
 
 // ---- Files and names ----
 
-// Returns a hash of a file name, from which the disk's random choices for this file are computed.
+// Turns a file name into a seed, so that different files get different random numbers.
 uint64_t SimDisk::hash_name(std::string_view name) {
   // This is FNV-1a. A library's hash function could change, and the same seed would then give a
   // different run.
@@ -129,7 +129,8 @@ void SimDisk::add_name_change(DiskCall call, std::string_view name, std::string_
 // synced now. These are the unsynced changes that have completed. Changes that are still in
 // progress do not count.
 size_t SimDisk::completed_names() const {
-  // Changes complete in order, so the completed ones are at the front.
+  // Count the completed changes. They are all at the front of the list, because changes complete in
+  // order.
   size_t count = 0;
   while (count < name_changes_.size() && name_changes_[count].completed) ++count;
   return count;
@@ -183,8 +184,8 @@ DiskStatus SimDisk::read_file(uint32_t slot, uint64_t offset, size_t length,
 
 bool SimDisk::lock() {
   if (frozen_) return true;
-  // Sync everything that the node's previous process left unsynced. The restarted node will read
-  // this data and rely on it, so it must survive a power loss.
+  // Sync all files. Otherwise, a restarted node could rely on data that was never synced, and then
+  // lose that data in a power failure.
   for (File& file : files_) {
     if (file.used) make_durable(file, file.ordinal);
   }
@@ -218,12 +219,11 @@ bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskSta
   if (frozen_) return false;
   host_.disk_point(is_sync(call) ? DiskPoint::kBeforeSync : DiskPoint::kBeforeWrite, name);
   if (frozen_) return false;
-  // The simulator can make a specific call fail, such as the third call on a certain file. So work
-  // out which file this call is for (`key`), and which call on that file it is (`ordinal`). Calls
-  // on the directory or on a missing file (`slot` is kNone) share one counter.
+  // Identify the call by its file (`key`) and a running number (`ordinal`), so that a test can make
+  // one specific call fail. Calls without a file use the directory's counter.
   const uint64_t key = slot == kNone ? 0 : files_[slot].key;
   const uint64_t ordinal = slot == kNone ? directory_ordinal_++ : files_[slot].ordinal++;
-  // The simulator may make the call fail. The caller finds the error in `status`.
+  // Give the simulator a chance to inject an error into this disk call.
   if (faults_asked_ && status == DiskStatus::kOk) status = host_.disk_fault(call, key, ordinal);
   if (is_sync(call) && sync_fails_ && status == DiskStatus::kOk) {
     sync_fails_ = false;
@@ -326,7 +326,8 @@ void SimDisk::sync(std::string_view name, DiskToken token) {
   const uint32_t slot = find(name);
   DiskStatus status = slot == kNone ? DiskStatus::kNotFound : DiskStatus::kOk;
   if (!begin(DiskCall::kSync, name, slot, status)) return;
-  // The sync covers only the changes that have already completed.
+  // Work out which writes this sync will make durable: those that had completed when sync() was
+  // called.
   uint64_t covered = 0;
   if (slot != kNone) {
     covered = files_[slot].ordinal;
@@ -449,8 +450,8 @@ void SimDisk::complete(uint64_t op_id) {
     if (op.call == DiskCall::kSyncDirectory) {
       make_names_durable(op.covered);
     } else {
-      // This call has created, renamed or removed a file, so mark its entry in name_changes_ as
-      // completed. Such calls complete in order, so its entry is the first one not yet marked.
+      // A create, rename or remove has finished. These calls finish in order, so mark the oldest
+      // unfinished one as completed.
       name_changes_[completed_names()].completed = true;
     }
   }

@@ -72,9 +72,9 @@ namespace tally::sim {
 
 inline constexpr uint64_t kSectorBytes = 512;
 
-// The moments at which the simulator can crash the host during a disk call. Creating, truncating,
-// renaming and removing a file count as writes, and sync_directory() counts as a sync. Reads have
-// no such moments.
+// The simulator can crash the host just before or just after a write or a sync. Creating,
+// truncating, renaming and removing a file count as writes, and syncing the directory counts as a
+// sync. Reads never trigger a crash.
 enum class DiskPoint : uint8_t {
   // The node has called write(), but nothing has been written yet.
   kBeforeWrite,
@@ -110,8 +110,7 @@ enum class DiskCall : uint8_t {
 
 // The kinds of random choices that the simulated disk makes (see SimDiskHost::disk_draw()).
 enum class DiskAspect : uint8_t {
-  // Chooses how long a disk call takes. Each call gets its own random number, computed from the
-  // call's serial number. Each file numbers its calls separately, and so does the directory.
+  // How long a disk call takes. This is chosen at random for each call.
   kLatency,
   // Used to pick how many unsynced writes to one sector survive a crash. For example, if a sector
   // was written twice since the last sync, it keeps neither write, only the first, or both. The
@@ -124,8 +123,9 @@ enum class DiskAspect : uint8_t {
   kCrashNames,
 };
 
-// The functions with which SimDisk asks its host for random numbers, and tells it what happens on
-// the disk. In the simulator, the class Host implements them.
+// SimDisk has no clock and no random generator of its own. It gets these services through this
+// interface, and also reports its writes and syncs here. In the simulator, the class Host
+// implements it.
 class SimDiskHost {
  public:
   virtual ~SimDiskHost() = default;
@@ -178,8 +178,8 @@ class SimDisk final : public Disk {
   std::vector<std::string> list() override;
   std::optional<uint64_t> size(std::string_view file) override;
   DiskStatus read(std::string_view file, uint64_t offset, size_t length, std::string& out) override;
-  // Always succeeds. Like PosixDisk::lock(), it syncs any writes that a killed process has left in
-  // the page cache.
+  // Always succeeds. Like the real disk's lock(), it also syncs all files, because a restarted node
+  // must not rely on data that is not durable.
   bool lock() override;
   void start_read(std::string_view file, uint64_t offset, size_t length, std::string* out,
                   DiskToken token) override;
@@ -236,8 +236,9 @@ class SimDisk final : public Disk {
   // Completes a disk call at its scheduled time. Does nothing if the call no longer exists, because
   // the node was killed or the host has crashed since then.
   void complete(uint64_t op_id);
-  // Makes the disk ignore new calls and stop reporting results, until crash() or detach_client().
-  // Call this if the host crashes while the node's code runs, since that code can't be interrupted.
+  // The simulator cannot stop a node in the middle of a function, so the node's code runs on
+  // briefly after a simulated crash. That code must not change the disk. So a frozen disk ignores
+  // calls and reports no results, until the node is destroyed.
   void freeze() { frozen_ = true; }
   bool frozen() const { return frozen_; }
   // Simulates the end of the node's process, while the operating system keeps running. Disk calls
@@ -262,8 +263,8 @@ class SimDisk final : public Disk {
   // Returns the durable content of a file, or nullopt if no file with this name is durable. The
   // result is valid until the next call on this object.
   std::optional<std::string_view> media(std::string_view file) const;
-  // Returns the offset just after the file's last damaged byte, or 0 if it was never damaged. The
-  // simulator uses it to check whether damage explains a node's lost vote.
+  // Returns the offset just after the last damaged byte in `file`, or 0 if the file was never
+  // damaged.
   uint64_t struck_end(std::string_view file) const;
   // Returns the names of all durable files, sorted.
   std::vector<std::string> media_list() const;
@@ -302,7 +303,7 @@ class SimDisk final : public Disk {
     // A hash of the file's current name. The simulated disk mixes it into each random choice about
     // this file, so that different files get different latencies, for example.
     uint64_t key = 0;
-    // How many calls were made on this file so far.
+    // Each disk call on this file gets a serial number. This is the number for the next call.
     uint64_t ordinal = 0;
     // The size of the file as the node sees it, including unsynced writes.
     uint64_t size = 0;
@@ -325,12 +326,12 @@ class SimDisk final : public Disk {
     // zeros over the part that it cuts off, so that the old data does not reappear if the file
     // grows again.
     std::string dirty_data;
-    // The queue of calls in flight on this file: the positions of its first and last call in ops_.
-    // The calls complete one after the other, in the order of the queue.
+    // Disk calls on a file complete one at a time, so they wait in a queue. These are the indexes
+    // in ops_ of the first and the last call in that queue.
     uint32_t first_op = kNone;
     uint32_t last_op = kNone;
   };
-  // A file name in the directory. `file` is a position in files_.
+  // A directory entry, which maps a name to a file.
   struct Name {
     std::string name;
     uint32_t file = kNone;
@@ -338,7 +339,7 @@ class SimDisk final : public Disk {
   // A change of the directory that is not synced yet: a file was created, renamed or removed.
   struct NameChange {
     DiskCall call = DiskCall::kCreate;
-    // The name that was created or removed, or the old name of a renamed file.
+    // The file's name (for a rename, its old name).
     std::string name;
     // The new name of a renamed file.
     std::string target;
@@ -347,17 +348,15 @@ class SimDisk final : public Disk {
   };
   // A disk call in flight.
   struct Op {
-    // The id of this call, which is later passed to complete(). 0 if this element of ops_ is
-    // unused.
+    // The unique id of this disk call, or 0 if this entry holds no call.
     uint64_t id = 0;
     DiskCall call = DiskCall::kWrite;
     DiskStatus status = DiskStatus::kOk;
     // The file on which this disk call works, as a position in files_. kNone if the call works on
     // the directory.
     uint32_t file = kNone;
-    // The index in ops_ of the next call in the same queue. Each file has a queue of unfinished
-    // calls, and so does the directory. In an unused element, this is the index of the next unused
-    // element.
+    // The index of the next entry in a linked list: either a queue of unfinished calls, or the list
+    // of free entries.
     uint32_t next = kNone;
     DiskToken token = 0;
     // The serial number of this call, counted separately for each file and for the directory. It is
@@ -367,15 +366,14 @@ class SimDisk final : public Disk {
     std::string* out = nullptr;
     uint64_t offset = 0;
     uint64_t length = 0;
-    // For a sync only: says which writes the sync makes durable. A file's writes are numbered in
-    // order, and the sync includes all those with a number below this value.
+    // For a sync: which writes it makes durable. For example, 5 means all writes with a serial
+    // number below 5.
     uint64_t covered = 0;
   };
 
   static uint64_t hash_name(std::string_view name);
-  // `bytes` and `out` each hold a part of the same file: `bytes` starts at file offset `from`, and
-  // `out` runs from `begin` up to `end` (exclusive). Where the two parts overlap, this function
-  // copies from `bytes` to `out`.
+  // `bytes` holds file data that starts at offset `from`. `out` is a buffer for the file range
+  // [begin, end). This function copies the part of `bytes` that falls within that range.
   static void copy_shared(std::string_view bytes, uint64_t from, uint64_t begin, uint64_t end,
                           char* out);
   uint32_t find(std::string_view name) const;
@@ -393,7 +391,8 @@ class SimDisk final : public Disk {
     uint64_t offset = 0;
   };
   Spot spot(uint64_t place, std::string_view prefix) const;
-  // Records that the file was damaged in a range that ends at the offset `end`.
+  // Updates the record of how far into the file the damage reaches. `end` is the offset just after
+  // the newly damaged bytes.
   static void strike(File& file, uint64_t end) { file.struck_end = std::max(file.struck_end, end); }
   // Returns true if the range [begin, end) overlaps an unreadable sector.
   bool is_spoiled(const File& file, uint64_t begin, uint64_t end) const;
@@ -435,8 +434,8 @@ class SimDisk final : public Disk {
   // The names of the files that are durable, which means that they would still exist after a power
   // loss.
   std::vector<Name> media_names_;
-  // The unsynced creations, renamings and removals of files, in order. Applying them to the durable
-  // directory (media_names_) gives the directory that the node sees (names_).
+  // The directory changes (creating, renaming or removing a file) that are not synced yet, oldest
+  // first. A power loss can undo them.
   std::vector<NameChange> name_changes_;
   // Directory changes (creating, renaming or removing a file) are numbered 0, 1, 2 and so on. This
   // is the number of the oldest one that is still waiting for a sync. For example, once changes 0
@@ -453,16 +452,16 @@ class SimDisk final : public Disk {
   // The first free element of ops_.
   uint32_t free_op_ = kNone;
   uint64_t op_count_ = 0;
-  // How many calls were made on the directory so far: to create, rename or remove a file, or to
-  // sync the directory. Calls on a file that does not exist are counted here, too.
+  // Every disk call needs a serial number, and each file numbers its own calls. This counter
+  // numbers the rest: calls on the directory, and calls on a missing file.
   uint64_t directory_ordinal_ = 0;
   uint32_t first_directory_op_ = kNone;
   uint32_t last_directory_op_ = kNone;
   // Scratch space for simulating a crash or a failed sync, kept as a member to avoid allocations.
   // Each pair holds a sector number and the index of an unsynced write that changed this sector.
   std::vector<std::pair<uint64_t, uint32_t>> touched_;
-  // For each unsynced write to a file: how many of its sectors survived the crash or failed sync.
-  // settle() reuses this vector to avoid allocations.
+  // reached_[i] is how many sectors of a file's i-th unsynced write reached the disk despite a
+  // crash or sync error. Kept as a member to avoid allocations.
   std::vector<uint32_t> reached_;
   DiskLosses losses_;
 };

@@ -23,8 +23,8 @@ void SimDisk::copy_shared(std::string_view bytes, uint64_t from, uint64_t begin,
               shared_end - shared_begin);
 }
 
-// Makes the file's unsynced writes and truncations durable, oldest first. Stops at the first one
-// whose serial number is `covered` or higher.
+// Simulates a successful sync of `file`. For example, if `covered` is 5, all writes and truncations
+// with a serial number below 5 become durable.
 void SimDisk::make_durable(File& file, uint64_t covered) {
   size_t count = 0;
   while (count < file.dirty.size() && file.dirty[count].ordinal < covered) {
@@ -52,9 +52,8 @@ void SimDisk::settle(File& file, uint64_t covered) {
   for (; count < file.dirty.size() && file.dirty[count].ordinal < covered; ++count) {
     const Dirty& dirty = file.dirty[count];
     resized = resized || dirty.size_after != file.media.size();
-    // If this write survives, it may be the file's newest one. The simulator must not corrupt the
-    // newest write, because a node would mistake that for a write cut short by a crash. So allow
-    // corruption only before this write's offset.
+    // Protect this write from simulated corruption. It may end up as the file's last write, where a
+    // node cannot tell corruption from a crash.
     file.newest_offset = std::min(file.newest_offset, dirty.offset);
     size_most = std::max(size_most, dirty.size_after);
     if (dirty.bytes == 0) continue;
@@ -64,8 +63,8 @@ void SimDisk::settle(File& file, uint64_t covered) {
     }
   }
   if (count == 0) return;
-  // Seed the random choices below with the serial number of the file's oldest unsynced write. This
-  // number is different in every crash, so that crashes do not all lose data in the same pattern.
+  // This number differs in every crash. It seeds the random choices below, so that crashes do not
+  // always lose the same sectors.
   const uint64_t ordinal = file.dirty.front().ordinal;
   const auto draw_count = [&](DiskAspect aspect, uint64_t key, size_t most) {
     return scale(host_.disk_draw(file.key, ordinal, static_cast<uint64_t>(aspect), key), most + 1);
@@ -110,8 +109,8 @@ void SimDisk::count_losses(const File& file, size_t count) {
   }
 }
 
-// Makes one sector of an unsynced write durable. The parameter `dirty` is that write. It can also
-// be a truncation, which is simulated by writing zeros over the bytes that are cut off.
+// Makes one sector of the unsynced write `dirty` durable. (A truncation is treated as a write of
+// zeros.)
 void SimDisk::apply_sector(File& file, const Dirty& dirty, uint64_t sector) {
   const std::string_view data(file.dirty_data.data() + dirty.data, dirty.bytes);
   const uint64_t begin = sector * kSectorBytes;
@@ -131,15 +130,14 @@ SimDisk::Spot SimDisk::spot(uint64_t place, std::string_view prefix) const {
   for (const Name& entry : media_names_) {
     if (entry.name.substr(0, prefix.size()) != prefix) continue;
     candidates.emplace_back(entry.name, entry.file);
-    // A node cannot detect damage in a file's newest write, because it looks like a write
-    // interrupted by a crash. So faults leave that write alone. For example, if it starts at offset
-    // 4096, only the first 4096 bytes count as possible targets.
+    // Count only the bytes before the file's newest write. We never damage that write, because a
+    // node would mistake the damage for an interrupted write.
     total += std::min<uint64_t>(files_[entry.file].newest_offset, files_[entry.file].media.size());
   }
   if (total == 0) return {};
   std::sort(candidates.begin(), candidates.end());
-  // Think of the bytes that may be damaged as one sequence, file after file in the order of their
-  // names. `place` selects one byte of this sequence, and wraps around if it is too large.
+  // Convert `place` to a file and an offset. For example, if two files have 100 candidate bytes
+  // each, 130 means offset 30 in the second file.
   uint64_t left = place % total;
   for (const auto& [name, slot] : candidates) {
     const File& file = files_[slot];

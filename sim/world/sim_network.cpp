@@ -77,9 +77,8 @@ uint64_t SimNetwork::bits(uint32_t link_number, uint64_t ordinal, NetworkAspect 
 // delayed or duplicated. Messages to and from clients can only be delayed.
 SimNetwork::Effects SimNetwork::choose_effects(uint32_t link_number, uint64_t ordinal,
                                                bool between_nodes) const {
-  // Compute one seed for this message, and derive each random decision below from it. This is
-  // faster than hashing seed_, the link and `ordinal` again for each decision, as bits() does. The
-  // resulting numbers are the same.
+  // An optimization: hash the inputs that all random decisions below have in common just once. This
+  // does not change the results.
   const uint64_t message =
       draw(seed_, static_cast<uint64_t>(Stream::kNetwork), link_number, ordinal);
   // Returns true if an effect, such as a loss, happens to this message. It always happens if
@@ -99,16 +98,16 @@ SimNetwork::Effects SimNetwork::choose_effects(uint32_t link_number, uint64_t or
   return effects;
 }
 
-// Records a random effect, such as a loss or a delay, on the message that is being sent. A later
-// run can use the record to repeat this effect.
+// Logs what the network did to the current message, such as losing or delaying it. Replays use this
+// log to do the same again.
 void SimNetwork::record(NetworkAspect effect) {
   sending_.effect = effect;
   noise_.push_back(sending_);
 }
 
 bool SimNetwork::is_forced(NetworkAspect aspect) const {
-  // The network encodes only some messages as bytes (kCodec), and can corrupt only those
-  // (kCorrupt). So a message that is forced to be corrupted is also forced to be encoded.
+  // kCodec (encode the message) has no bit of its own. It shares the bit of kCorrupt, because a
+  // message must be encoded before it can be corrupted.
   if (aspect == NetworkAspect::kCodec) aspect = NetworkAspect::kCorrupt;
   return (forced_mask_ >> static_cast<int>(aspect) & 1) != 0;
 }
@@ -129,9 +128,8 @@ void SimNetwork::force(const std::vector<NoiseEvent>& noise) {
   }
 }
 
-// Prepares to send a message. Stores its link, time and type in `sending_`. If force() was called
-// earlier to lose, delay or otherwise disturb this message, sets the matching bits in
-// `forced_mask_`.
+// Prepares to send a message: notes its link, time and type, and checks whether it was scheduled to
+// be lost, delayed or otherwise disturbed.
 void SimNetwork::begin_send(uint32_t link_number, const Packet& packet) {
   Link& way = links_[link_number];
   const int64_t now_us = queue_.now().time_since_epoch().count() / 1000;
@@ -206,8 +204,7 @@ void SimNetwork::send(Packet&& packet) {
   }
   const std::optional<Strike> strike = find_strike(from, to, packet);
   if (strike && strike->effect == NoiseEvent::LOSE) {
-    // FaultRunner already prints this loss in the trace. To avoid printing it twice, use
-    // tell_fate(), which only records the loss. (tell_loss() would also print it.)
+    // Record the loss without printing it, because FaultRunner already prints it in the trace.
     return tell_fate(packet, queue_.now(), MessageFate::kLost);
   }
   if (effects.lost) {
@@ -267,9 +264,9 @@ void SimNetwork::end_strike(uint64_t id) {
   std::erase_if(strikes_, [&](const Strike& strike) { return strike.id == id; });
 }
 
-// Simulates limited bandwidth. Adds to `after` the time that the link needs to transmit all earlier
-// messages and this one. Returns false if the message must be dropped, because too many bytes are
-// already waiting.
+// On a link with limited bandwidth, a message must wait for the messages ahead of it. This function
+// adds that wait and the message's own transmission time to `after`. If the queue is full, it
+// returns false, and the message must be dropped.
 bool SimNetwork::queue_for_bandwidth(Link& way, const Packet& packet, Duration& after) {
   const int64_t rate = params_.bandwidth_bytes_per_ms();
   if (rate == 0) return true;
@@ -353,8 +350,9 @@ void SimNetwork::drop(uint64_t slot) {
   free_slots_.push_back(static_cast<uint32_t>(slot));
 }
 
-// Tests the codec by encoding the message and decoding it again. Stores any bug in codec_error_.
-// Returns true if the message should still be delivered.
+// Encodes the message and decodes it again, to test the codec. If `corrupt` is true, a byte is
+// changed in between, and decoding must fail. Returns true if the message can be delivered, and
+// stores any bug in codec_error_.
 bool SimNetwork::pass_codec(Packet& packet, uint32_t link_number, uint64_t ordinal, bool corrupt) {
   frame_.clear();
   encode_frame(packet, group_, frame_);

@@ -45,8 +45,8 @@ class Narrator;
 // simulator delivers its bytes without interpreting them.
 struct ForeignMessage {
   std::string bytes;
-  // The message's type, as the system under test names it, such as "Prepare". `type` is the value
-  // of our enum MessageType that has the same name, or OTHER if there is none.
+  // The message type, both as text (such as "Prepare") and as the matching enum value. `type` is
+  // OTHER if no enum value matches.
   std::string name;
   MessageType type = OTHER;
   // A description of the message for the trace.
@@ -88,10 +88,8 @@ struct Noise {
 
 class SimNetwork {
  public:
-  // Creates a network for `node_count` nodes and `client_count` clients. `queue` must outlive it.
-  //
-  // If `steady_ms` is 0, each message gets its own random latency. Otherwise, the latency of a link
-  // changes only every `steady_ms` milliseconds (see draw_key()).
+  // Creates the network. `queue` must outlive it. A link's random latency changes every `steady_ms`
+  // milliseconds, or with every message if `steady_ms` is 0.
   SimNetwork(uint64_t seed, const Params::Network& params, int64_t steady_ms, uint32_t node_count,
              uint32_t client_count, GroupId group, EventQueue& queue);
 
@@ -103,17 +101,16 @@ class SimNetwork {
   // in the middle of a run, to see how else the run could have continued (see RunSpec::redraw).
   void set_seed(uint64_t seed) { seed_ = seed; }
 
-  // Makes the network lose, delay, duplicate or corrupt particular messages. `noise` lists these
-  // messages, and what must happen to each. Other messages can still be disturbed at random.
-  // REQUIRES: the nodes that `noise` names exist.
+  // Makes the network lose, delay, duplicate or corrupt the messages listed in `noise`, in addition
+  // to any random faults.
+  // REQUIRES: all nodes mentioned in `noise` exist.
   void force(const std::vector<NoiseEvent>& noise);
 
   // Sends a message: schedules an event for its delivery, unless the message is lost.
   void send(Packet&& packet);
 
-  // Takes the message in `slot` out of the network, and moves it to `out`. Returns false if the
-  // message was lost on its way, because its link was cut or reset. Call this for each event of
-  // kind kDeliver or kClientReceive.
+  // Call this when the message in `slot` is due to arrive. Moves it to `out`. Returns false if it
+  // was lost because its link was cut or reset.
   bool receive(uint64_t slot, Packet& out);
   // Returns the message in flight that is stored in `slot`, without removing it. Used to hash the
   // message and to describe it in the trace.
@@ -126,9 +123,8 @@ class SimNetwork {
   // frozen.
   void drop(uint64_t slot);
 
-  // Simulated faults disturb the network's links by calling cut(), cut_clients(), slow() and
-  // reset(). These functions number the nodes from 0. If several faults affect the same link at
-  // once, the link works normally again only when all of them have ended.
+  // Fault injection for links. Nodes are numbered from 0 here. Faults add up: a link that was cut
+  // twice must be restored twice.
 
   // Cuts the link if `change` is 1. Undoes one earlier cut if `change` is -1. If `sent_arrive` is
   // true, messages that were sent before the cut still arrive.
@@ -152,8 +148,8 @@ class SimNetwork {
     std::vector<bool> links;
     // The message types that the fault affects, as a bit mask with one bit for each MessageType.
     uint32_t types = 0;
-    // The names of message types that the fault affects in addition to `types`. This is for
-    // simulating systems other than Tally, whose messages may not be in the enum MessageType.
+    // More message types that the fault affects, given by name. Needed for systems other than
+    // Tally, whose types may be missing from the enum MessageType.
     std::vector<std::string> names;
     // What the fault does with the messages: LOSE, DELAY or DUPLICATE.
     NoiseEvent::Effect effect = NoiseEvent::LOSE;
@@ -208,9 +204,8 @@ class SimNetwork {
   // at random or because of force(). The list leaves out the effects of overloaded links, and of
   // planned faults such as partitions.
   const std::vector<Noise>& noise() const { return noise_; }
-  // Converts a record of a disturbed message into the format that force() accepts. Pass the result
-  // to force() when you replay the run, and the message is lost, delayed, duplicated or corrupted
-  // again.
+  // Turns a record such as "this heartbeat was lost" into the instruction "lose this heartbeat",
+  // for replaying the run.
   NoiseEvent noise_event(const Noise& noise) const;
   // Describes a bug that was found in the encoding or decoding of messages, or is empty if none was
   // found. For example, the decoder has accepted a corrupted message, or a decoded message differs
@@ -218,16 +213,16 @@ class SimNetwork {
   const std::string& codec_error() const { return codec_error_; }
 
  private:
-  // A request from force() to lose, delay or otherwise disturb one future message. It is removed
-  // when that message is sent.
+  // A scenario can demand that one specific message is lost, delayed or otherwise disturbed. This
+  // struct stores the demand until that message is sent.
   struct Forced {
-    // The time, in microseconds, at which the network starts looking for the message to lose, delay
-    // or otherwise disturb. Messages sent earlier are left alone.
+    // The time, in microseconds, from which this fault is active. It ignores messages that are sent
+    // earlier.
     int64_t at_us;
     // The type of the message to affect, or nullopt for any type.
     std::optional<MessageType> type;
-    // Says which message to affect: 1 means the next one, 2 the one after it, and so on. Only
-    // messages that have the right `type` and are sent at `at_us` or later are counted.
+    // A countdown to the message that this fault will hit: 1 means the next matching message, and 2
+    // means the one after that.
     uint64_t left;
     NetworkAspect effect;
   };
@@ -244,11 +239,11 @@ class SimNetwork {
     // hard cut also drops the messages that are already in flight.
     int hard_cuts = 0;
     Duration slow_by{0};
-    // The arrival time of the last message that was sent on this link with `in_order` (see
-    // deliver()). The next such message must not arrive before this time.
+    // Some messages must arrive in the order in which they were sent. This is the arrival time of
+    // the latest such message, so that the next one cannot overtake it.
     VirtualTime last_delivery{};
-    // For a link with limited bandwidth: when it will have transmitted all messages that are
-    // waiting now.
+    // A link with limited bandwidth transmits one message at a time. It is busy until this time, so
+    // a new message must wait until then.
     VirtualTime busy_until{};
     // The microsecond in which this link last sent a message.
     int64_t sent_at_us = -1;
@@ -256,8 +251,8 @@ class SimNetwork {
     // used to number messages with the same type and time, so that a replay of the run can tell
     // them apart.
     std::vector<MessageType> sent_types;
-    // The losses, delays and other disturbances that force() has scheduled for future messages on
-    // this link, sorted by time.
+    // Faults scheduled for future messages on this link, such as "lose the first heartbeat after 50
+    // ms". Sorted by time.
     std::vector<Forced> forced;
   };
   // What random noise does to one message.
@@ -314,11 +309,11 @@ class SimNetwork {
   std::vector<Slot> slots_;
   std::vector<uint32_t> free_slots_;
   std::vector<Noise> noise_;
-  // The link, time and type of the message that is being sent. If the network loses or otherwise
-  // disturbs the message, this is added to the list of disturbed messages.
+  // The link, time and type of the message that is being sent. They are needed to record a loss or
+  // a delay of this message.
   Noise sending_;
-  // Says what force() has requested for the message that is being sent. There is one bit for losing
-  // the message, one for delaying it, and so on.
+  // A bit mask that forces the network to lose, delay, duplicate or corrupt the message that is
+  // being sent. 0 if nothing is forced.
   uint32_t forced_mask_ = 0;
   std::vector<Strike> strikes_;
   std::vector<Struck> struck_;

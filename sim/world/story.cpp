@@ -8,7 +8,7 @@
 namespace tally::sim {
 namespace {
 
-// Marks an event that belongs to no host and no client, such as the beginning of a phase.
+// A special value that means "this event did not happen on any host or client".
 constexpr uint32_t kNowhere = ~uint32_t{0};
 
 bool is_client_event(EventKind kind) {
@@ -42,8 +42,8 @@ void Story::begin_event(const Event& event, uint64_t origin) {
   if (happened_.back().endpoint != kNowhere) follow(happened_.back().endpoint);
 }
 
-// Records that the current event happens on the host or client with the number `endpoint`. Also
-// records the previous event on that host or client as a possible cause of the current one.
+// Links the newest event to the previous event on the same host or client (`endpoint`), because the
+// earlier event may have caused it.
 void Story::follow(uint32_t endpoint) {
   uint64_t& last = last_[endpoint];
   if (last > 0 && last < happened_.size()) happened_.back().before.push_back(last);

@@ -41,8 +41,8 @@ class Story {
     VirtualTime at;
     std::string who;
     std::string text;
-    // True if the line reports a fault or the random loss of a message. `tallysim explain` leaves
-    // out most of what happened before the first such line.
+    // True if this line is about a fault, such as a crash, or about a message that was lost at
+    // random.
     bool is_fault = false;
     // The node's actions that this trace line reports, such as NoteKind::became_leader. Empty if
     // the line reports none.
@@ -68,8 +68,8 @@ class Story {
     std::string text;
   };
 
-  // The state of a host and its node after one event. It is recorded only if the event has changed
-  // the state. If no node runs on the host, the fields of NodeStatus have their default values.
+  // The state of a simulated machine, recorded whenever it changes. If no Raft node is running
+  // there, the inherited NodeStatus fields keep their defaults.
   struct NodeState : NodeStatus {
     uint64_t event = 0;
     VirtualTime at;
@@ -92,8 +92,8 @@ class Story {
   enum class Topic : uint8_t { kMembers, kFollowers, kSessions, kUnsyncedFiles };
   static constexpr size_t kTopicCount = 4;
 
-  // A text that describes one part of a host's state after an event, such as its open sessions. It
-  // is recorded only if the event has changed the text.
+  // One detail of a host's state as text, such as its list of open sessions. A new Detail is
+  // recorded whenever the text changes.
   struct Detail {
     uint64_t event = 0;
     VirtualTime at;
@@ -113,8 +113,8 @@ class Story {
     std::string text;
   };
 
-  // An entry that a host has added to its log, and the simulator event in which this happened. If
-  // the log already had an entry at this index, the host has removed that entry and all later ones.
+  // Records that a host added an entry to its log. As in Raft, the new entry replaces any old
+  // entries from its index on.
   struct LogEntry {
     uint64_t event = 0;
     VirtualTime at;
@@ -143,15 +143,14 @@ class Story {
   // For example, if a message is sent in event 7, its arrival has the origin 7. Events that were
   // scheduled during setup have the origin 0.
   void begin_event(const Event& event, uint64_t origin);
-  // Records that the current event affects `host`. The code that injects a fault calls this for
-  // each affected host, because a fault, unlike other events, can affect several hosts.
+  // Records that the current event affects `host`. A fault can affect several hosts, so call this
+  // once for each of them.
   void touch(uint32_t host);
   // Stores a line of the trace as part of the current event. `who` says what the line is about: the
   // name of a node or a client, or a word such as "fault".
   void add_line(VirtualTime at, std::string_view who, std::string_view text, bool is_fault,
                 std::vector<NoteKind> notes = {});
-  // Records a message that has just arrived or was just lost. Sets its Message::event to the number
-  // of the current event.
+  // Records that `message` arrived or was lost during the current event.
   void add_message(Message message);
   // Marks the most recently added message as ignored by its receiver.
   // REQUIRES: this message was sent to a node.
@@ -178,20 +177,20 @@ class Story {
   const std::vector<Request>& requests() const { return requests_; }
   // Returns all lines of the trace.
   std::vector<Line> lines() const;
-  // Returns the trace lines of the given events and of all events that led to them, in the order in
-  // which the lines were written.
+  // Returns the part of the trace that shows `events` and everything that led to them, oldest line
+  // first.
   std::vector<Line> past_of(const std::vector<uint64_t>& events) const;
   // Returns the number of the event that happened on this client exactly at the time `at`, or 0 if
   // there is none. If there are several, returns the last one.
   uint64_t client_event_at(uint32_t client, VirtualTime at) const;
-  // Returns the events that have a trace line about `who`, as a list of event numbers. `who` is the
-  // name of a node or a client, or a word such as "fault" or "phase".
+  // Searches the trace for lines about `who`, and returns their event numbers. For example,
+  // events_about("n1") finds the events about node 1.
   std::vector<uint64_t> events_about(std::string_view who) const;
   // Searches the trace for lines that contain `text`. Returns the events that produced these lines,
   // as a list of event numbers.
   std::vector<uint64_t> events_that_tell(std::string_view text) const;
-  // Returns, for each host and each client, which event happened there last. Events are identified
-  // by their numbers, and 0 means that none has happened there. The hosts come first in the vector.
+  // The result has one element for each host, and then one for each client. Each element is the
+  // number of the last event that happened there, or 0 if none did.
   const std::vector<uint64_t>& last_events() const { return last_; }
   uint64_t event_count() const { return happened_.size(); }
 
@@ -221,13 +220,12 @@ class Story {
   // stored as positions in messages_.
   std::vector<std::vector<size_t>> unhandled_;
   std::vector<NodeState> node_states_;
-  // For each host: the index in node_states_ of the host's last recorded state, or nullopt if there
-  // is none yet. see_host() records a new state only if it differs from this one.
+  // For each host: the index of its latest state in node_states_, or nullopt if it has none yet.
+  // Used to detect changes.
   std::vector<std::optional<size_t>> latest_state_;
   std::array<std::vector<Detail>, kTopicCount> details_;
-  // Some details of a host, such as its list of open sessions, are recorded as text whenever they
-  // change. To detect a change, we keep the last recorded text here, indexed by host and then by
-  // Topic.
+  // The last text that was recorded for each host and each Topic. We keep it so that the same text
+  // is not recorded twice in a row.
   std::vector<std::array<std::string, kTopicCount>> latest_details_;
   std::vector<FaultSpan> faults_;
   std::vector<LogEntry> log_entries_;

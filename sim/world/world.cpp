@@ -322,8 +322,8 @@ void World::begin_liveness() {
   network_.heal();
   clients_.stop();
   cluster_->stop_local_reads();
-  // Make sure that at least a majority of the nodes is running. These nodes must then make
-  // progress.
+  // The faults are over. Bring at least a majority of the nodes back up, and check that the cluster
+  // works again.
   liveness_.begin(nodes_to_heal(spec_));
 }
 

@@ -218,15 +218,15 @@ class World {
   RunResult result_;
 
   Phase phase_ = Phase::kSafety;
-  // True once the run has switched to a second random seed (see RunSpec::redraw). From then on, it
-  // gets different delays, message losses and election timeouts.
+  // A run can switch to another random seed partway through, to see how else it could have
+  // continued. This flag is true after that switch.
   bool is_redrawn_ = false;
   uint64_t event_count_ = 0;
   // The message that is being delivered. This is a member, and not a local variable, so that its
   // memory is used again for the next message.
   Packet arrived_;
-  // A description of the current event, which print_trail() may write to a file for comparing runs.
-  // Empty if the user has not asked for that file (RunSpec::trail).
+  // The current event, described as text. Filled only if the user wants the events written to a
+  // file, to compare two runs.
   std::string described_;
 };
 

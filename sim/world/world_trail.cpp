@@ -65,9 +65,8 @@ std::string World::describe(const Event& event) const {
   return fmt::format("at {} ns: {} {}", ns, who, what);
 }
 
-// The "trail" is a file for finding out where two runs begin to differ. This function appends the
-// current event's number and a hash of everything that has happened so far. Normally it does so
-// only for every 64th event.
+// Writes the event number and a hash of the run so far to the trail file. Comparing two runs' files
+// shows where the runs diverge.
 void World::print_trail() {
   if (described_.empty()) return;
   const std::string described = std::exchange(described_, "");

@@ -155,9 +155,8 @@ class Verdicts(unittest.TestCase):
         for counter_number in range(20 if os.environ.get("TALLY_SANITIZE") else 60):
             for exit_code, history in histories.items():
                 operations = both_signs if counter_number % 2 else AMBIGUOUS
-                # Exit code 1 means that the checker found a wrong answer. Give many counters wrong
-                # answers (from number 17, an arbitrary choice), to test that the checker reports
-                # the same counter with any number of threads.
+                # In the history that must fail with exit code 1, give many counters wrong answers.
+                # The checker's report must not depend on the number of threads. (17 is arbitrary.)
                 if exit_code == 1 and counter_number >= 17:
                     operations = STALE if counter_number % 3 else both_signs[:3]
                 if exit_code == 4 and counter_number % 5 == 3:
@@ -188,9 +187,8 @@ class Verdicts(unittest.TestCase):
 
     @unittest.skipIf(os.environ.get("TALLY_SANITIZE"), "a sanitizer needs its own address space")
     def test_memory_is_bounded_like_states(self):
-        # Checking these histories would take more than a gigabyte of memory, long before the
-        # checker reaches its limit of 50,000,000 states. So the checker must stop at the limit that
-        # --memory sets.
+        # A full check of these histories would need over a gigabyte. With --memory 32, the checker
+        # must give up at 32 MB.
         for operations in (far_sums(30), far_sums(1000)):
             result = self.run_within_150_mb(operations, "--memory", "32")
             self.assertEqual(result.returncode, 4, result.stdout + result.stderr)
@@ -205,10 +203,10 @@ class Verdicts(unittest.TestCase):
             self.assertRegex(result.stderr, "^tallysim: the system gives no more memory; .*\n$")
 
     def test_every_unknown_says_why(self):
-        # Build a history that the checker cannot judge in a few search steps.
+        # Build a history that is hard enough to make the checker give up.
         chain = [unknown(10 * i + k, 1, 0, 2 ** k, upper=10**9) for i in range(9) for k in range(9)]
-        # Each of these rejections is correct only if the counter was already high enough. So the
-        # checker must search for unanswered increments that could have raised it.
+        # Add increments that were rejected for exceeding the upper bound. To explain each
+        # rejection, the checker must search for unanswered increments that raised the counter.
         for j in range(30):
             chain += [operation(1000 + j, 1, 5, 10 + 2 * j, delta=10**9 - 400 - 37 * j, upper=10**9,
                                 status="rejected", reason="bounds"),
@@ -336,8 +334,8 @@ class Refusals(unittest.TestCase):
         # - Line 6: client 1 reuses sequence number 1.
         lines = [add(9, 1, 0, 1, 1, 1), add(9, 1, 2, 3, 1, 2), add(8, 1, 0, 9, 1, 3),
                  add(8, 2, 5, 9, 1, 4), add(1, 1, 0, 1, 1, 5), add(1, 1, 2, 3, 1, 6)]
-        # The checker goes through the input client by client, so it finds the mistake of client 1
-        # (line 6) first. It must still report the earliest wrong line, which is line 2.
+        # The input has several invalid lines. The error must name the earliest one (line 2), even
+        # though the checker finds another one first.
         self.refused(lines_of(lines) + "oops\n", "history.jsonl:2: client 9", "twice")
         self.refused(lines_of(lines[2:]), "history.jsonl:2: client 8", "at once")
         self.refused("oops\n" + lines_of(lines), "history.jsonl:1: found")

@@ -154,9 +154,8 @@ TEST(CheckerHandMade, ClockErrorWidens) {
   EXPECT_EQ(check_history(history, options).verdict, Verdict::kOk);
 }
 
-// The checker must not be fooled by an overflow. For example, a counter starts at INT64_MIN, and
-// adding -1 returns INT64_MAX. This would look correct in 64-bit arithmetic, which wraps around,
-// but it is a violation.
+// A counter must not wrap around. For example, if adding -1 to INT64_MIN returns INT64_MAX, the
+// checker must report a violation.
 TEST(CheckerHandMade, NothingStartsFromOutside64Bits) {
   CheckOptions options;
   options.initial = std::numeric_limits<int64_t>::min();
@@ -232,8 +231,8 @@ TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
     history.push_back(parse_history("amb+1<=1000000000 [0")[0]);
     history.back().delta = int64_t{1} << (i % 20);
   }
-  // These increments were rejected for exceeding the limit, so the counter must have been high
-  // enough already.
+  // Add 200 increments that were rejected because they would have pushed the counter above
+  // 1,000,000,000.
   for (int64_t i = 0; i < 200; ++i) {
     history.push_back(parse_history("rej+1<=1000000000 [5,10]")[0]);
     history.back().delta = 1'000'000'000 - 1000 - 37 * i;
@@ -242,14 +241,13 @@ TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   for (size_t i = 0; i < history.size(); ++i) history[i].client = i;
   const CheckResult result = check_history(history, {});
   EXPECT_EQ(result.verdict, Verdict::kOk) << result.reason;
-  // If the counter was high enough to reject the smallest of the 200 increments, it was high enough
-  // to reject them all. So the checker has to find only one such counter value, which takes few
-  // steps.
+  // Check that the search was short. The checker must not start a new search for each of the 200
+  // rejected increments.
   EXPECT_LT(result.states_visited, 1000u);
 }
 
-// When the checker finds a violation, it must blame the operations that contradict each other, and
-// not just those that were in progress when its search got stuck.
+// A violation report must point to the cause: the operations whose answers contradict each other.
+// Showing where the search got stuck is not enough.
 TEST(CheckerHandMade, AViolationComesDownToWhatContradicts) {
   const History lost = parse_history("+1->1 [0,1]; +1->1 [0,1]; -1->0 [5,6]");
   const CheckResult result = check_history(lost, {});

@@ -83,12 +83,11 @@ struct Shape {
   std::vector<int64_t> deltas;
   int64_t ambiguous_percent = 0;
   int64_t get_percent = 0;
-  // Chooses which bounds on the counter's value the generated increments carry:
-  // - 0: none
-  // - 1: the same single bound for all: an upper bound if they count up, a lower bound if they
-  //   count down
-  // - 2: the same lower and upper bound for all
-  // - 3: separate bounds for each increment
+  // How the generated increments limit the counter's value:
+  // - 0: They do not.
+  // - 1: They share a maximum (a minimum if the deltas are negative).
+  // - 2: They share a minimum and a maximum.
+  // - 3: Each chooses its own limits.
   int64_t bounds = 0;
   int64_t lower = kMin;
   int64_t upper = kMax;
@@ -140,7 +139,7 @@ Shape draw_simulator_shape(TestRandom& random) {
   Shape shape;
   shape.deltas =
       kChains[static_cast<size_t>(random.between(0, static_cast<int64_t>(kChains.size()) - 1))];
-  // The increments either all count up or all count down.
+  // In 40 % of the histories, negate all deltas, so that the counter only counts down.
   if (random.chance(40)) {
     for (int64_t& delta : shape.deltas) delta = -delta;
   }
@@ -291,8 +290,8 @@ TestCase make_small_case(uint64_t seed) {
   TestCase result;
   result.options.initial = draw_initial(random);
   if (random.chance(10)) result.options.max_clock_error_ns = random.between(1, 3);
-  // Sometimes let the checker's search keep only one or two candidates after each step. The search
-  // then often drops the right one, so even small test cases exercise backtracking.
+  // To test backtracking, sometimes limit the checker to one or two candidates per step, so that it
+  // often guesses wrong at first.
   if (random.chance(50)) result.options.beam_width = static_cast<size_t>(random.between(1, 2));
   const Shape shape = draw_shape(random, result.options.initial, random.chance(30));
   execute_all(random, shape, result);

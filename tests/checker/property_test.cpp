@@ -166,7 +166,7 @@ RC_GTEST_PROP(CheckerProperty, TheOrderInWhichCountersAreJudgedChangesNothing, (
   }
   if (*rc::gen::arbitrary<bool>()) test.options.budget = *rc::gen::inRange<uint64_t>(1, 20);
   const CheckResult before = check_history(test.history, test.options);
-  // Check all counters again in reverse order, without stopping at the first violation.
+  // Run the checker again, but make it go through all the counters in reverse order.
   const CheckResult after =
       check_history(test.history, test.options, [](size_t count, const Task& task) {
         for (size_t i = count; i-- > 0;) task(i);
@@ -201,8 +201,8 @@ TEST(CheckerBudgets, EndAnywhere) {
   EXPECT_GT(undecided_count, effort(2000));
 }
 
-// Gives the checker long, correct histories. It must accept those that resemble the simulator's. On
-// harder ones it may give up, but it must never report a violation.
+// All these long histories are correct, so the checker must never report a violation. It must
+// accept the typical ones, which imitate the simulator. It may give up on the harder ones.
 TEST(CheckerLongHistories, LinearizableOnesAreNeverViolations) {
   uint64_t undecided_count = 0;
   for (uint64_t seed = 0; seed < effort(300); ++seed) {

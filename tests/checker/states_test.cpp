@@ -1,5 +1,4 @@
-// Tests that the checker skips useless steps when it searches for a valid order of the operations.
-// Such steps would not change the result, but would slow the checker down.
+// Tests the shortcuts that make the checker's search faster without changing its result.
 #include "sim/checker/states.h"
 
 #include <gtest/gtest.h>
@@ -36,9 +35,8 @@ class CheckerStates : public testing::Test {
   void SetUp() override {
     next_.clear();
     space_.make_start(direct_);
-    // The tests compare two search states in which the counter is 0. In `direct_`, nothing has
-    // happened yet. `detour_` starts as a copy, and the calls below advance it by two steps: one
-    // that adds 1, and one that subtracts 1.
+    // The tests need two different search states in which the counter is 0. `direct_` is the
+    // initial state. To get `detour_`, copy it and apply +1 and -1.
     detour_ = direct_;
     space_.expand_closure(detour_, 0);
     keep_from(detour_, 1, kClassCount);
@@ -84,8 +82,8 @@ TEST_F(CheckerStates, VariantsBeyondTheLimitAreDropped) {
   EXPECT_EQ(next_.states.size(), 1u);
 }
 
-// Returns a history with three +1 increments that got no answer, and one increment whose answer
-// shows that all three took effect before it. The third +1 starts at the time `last_invoke`.
+// Returns a history in which three clients add 1 and get no answer. Another client finds the
+// counter at 3, so all three must have succeeded. The third +1 starts at time `last_invoke`.
 CounterOps ops_behind_three(int64_t last_invoke) {
   CounterOps ops;
   // The answered increment took the counter from 3 to 5, and returned at time 10.

@@ -51,8 +51,8 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   EXPECT_EQ(validate_history(history), "");
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) is open");
-  // Operation 0 begins at time 0 and never returns. Let operation 1 both begin and end at time 0.
-  // This is valid, because operation 1 may have ended just before operation 0 began.
+  // Equal timestamps do not count as an overlap: operation 1 may end at time 0, the moment at which
+  // the client starts operation 0.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");
@@ -141,8 +141,8 @@ TEST_F(VerifyLinearization, RefusalsHaveTheirTimeToo) {
   expect_wrong({0, 1, 3}, "returned before an operation ahead of it");
 }
 
-// verify_linearization() must reject an order in which one counter's operations are not adjacent.
-// It tracks only one value, and resets it to 0 when it gets to another counter.
+// verify_linearization() remembers the value of only one counter at a time. An order such as
+// "counter A, counter B, counter A" would make it forget A's value. So it must reject such orders.
 TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;

@@ -26,11 +26,8 @@ CONFIG = (f"snapshot_log_bytes: {SNAPSHOT_LOG_BYTES}\nkept_log_bytes: {KEPT_LOG_
 # Each node has two queues of messages for each of the other two nodes, and each queue may contain
 # up to 16 MiB (net/README.md).
 PEER_QUEUES_BYTES = 2 * 2 * 16 * MIB
-# How much memory a log entry needs:
-# - ENTRY_BYTES is the fixed overhead: 48 bytes for the entry itself (core/raft/entry.h), and a few
-#   for malloc.
-# - ENTRY_DATA_BYTES is the minimum size of its data: 20 bytes for the counter's name, and 12 for
-#   the rest of the command (core/counter/operations.h).
+# The memory for one log entry: 56 bytes of overhead (core/raft/entry.h, plus malloc), and at least
+# 32 bytes of data (core/counter/operations.h).
 ENTRY_BYTES, ENTRY_DATA_BYTES = 56, 32
 # How many bytes a node may use for each waiting request, and for each answer that a client has not
 # read yet.
@@ -45,8 +42,8 @@ SUSTAINED_SECONDS = 3
 # flight each. That is 16,384 requests, and the node's queue holds only 10,000. With 128 clients,
 # the requests would still fit.
 NATIVE_CLIENTS, NATIVE_PIPELINE = 256, 64
-# REDIS_CLIENTS clients are enough to overload a node, whereas it can keep up with
-# REDIS_SUSTAINED_CLIENTS. Each client sends crowd.BATCH requests at a time.
+# Each Redis client sends many requests at a time. A node cannot keep up with 1000 such clients, but
+# it can with 128.
 REDIS_CLIENTS, REDIS_SUSTAINED_CLIENTS = 1000, 128
 IDLE, BUSY = 10_000, 1000
 IDLE_BYTES, BUSY_RATIO = 2048, 0.7
@@ -193,9 +190,8 @@ def slow_readers(tally, binaries):
     # Give the counter a 19-digit value, so that the answers are long and fill the buffers sooner.
     ask_redis(port, "INCRBY", "slow", str(SLOW_BEGINS))
     with contextlib.ExitStack() as stack:
-        # We measure how much memory the node uses for answers that clients do not read. Only a few
-        # of these clients send INCR, because each INCR also takes memory in the log, which distorts
-        # the result.
+        # Start clients that never read their answers. Only a few send INCR, because INCRs grow the
+        # log, which distorts our measurement of the node's memory.
         readers = [stack.enter_context(crowd.SlowReaders(*each)) for each in (
             (port, reads, b"GET slow\r\n"), (port, increments, b"INCR slow\r\n"),
             (tally.cluster.ports[tally.leader], native, question, hello))]
@@ -324,6 +320,6 @@ def measure_all(binaries, home, seconds, rounds, overload_seconds, say):
     if shutil.which("redis-benchmark"):
         say("connections")
         with cluster() as tally:
-            # Each round compares the throughput with and without idle connections. Use at least
-            # three rounds, because the speed of the computer may vary during a single one.
+            # Run at least three rounds with Redis clients and three with native clients, so that a
+            # brief slowdown of the computer cannot decide the result.
             yield connections(tally, binaries, seconds, max(3, rounds), max(3, rounds))

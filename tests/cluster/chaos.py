@@ -263,8 +263,8 @@ class Chaos:
             raise Failure(f"the history ({kept}): {done.stdout}{done.stderr}")
 
 
-# With these options, the files of the log are small. A node then often needs room for a new file,
-# so it soon notices a full disk.
+# A node notices a full disk only when it needs space for a new file. These options keep the log
+# files small, so that this happens soon.
 CONFIG = """segment_bytes: 262144
 kept_log_bytes: 1000000
 snapshot_log_bytes: 1000000

@@ -132,9 +132,8 @@ class Cluster:
         self.control_port = ports[3 * nodes]
         self.links = dict(zip(pairs, ports[3 * nodes + 1:]))
         self.processes = {}
-        # Each node's printed output is appended to a file. This is the file's length just before
-        # the node's latest start. If the file is longer now, the current process has printed
-        # something.
+        # The length of each node's output file when the node was last started. This lets us tell
+        # whether it has printed anything since.
         self.log_began = {}
         self.proxy_process = None
 
@@ -196,8 +195,8 @@ class Cluster:
         redis = []
         if self.redis_ports:
             redis = ["--redis-listen", f"{self.host(node)}:{self.redis_ports[node]}"]
-        # Nodes in separate virtual networks need --insecure. They cannot use 127.0.0.1, and without
-        # this flag, tallyd refuses to listen on a non-loopback address unless it has TLS.
+        # Without TLS, tallyd normally listens only on loopback addresses. Nodes in separate virtual
+        # networks cannot reach each other that way. So pass --insecure to allow other addresses.
         insecure = ["--insecure"] if self.wires else []
         tls = ["--tls", str(self.tls / f"node{node}")] if self.tls else []
         return [*entry, *self.entry, str(self.binaries / "tallyd"), *insecure, *tls,

@@ -33,8 +33,8 @@ REDIS_LEVELS = {
     "Redis protocol, 16 connections x 16: increments per second": (16, 16),
 }
 SEEDS_PER_ROUND = 20
-# Both programs get a fresh cluster after this many rounds. This averages out luck: a cluster can
-# happen to be a little faster for as long as it runs.
+# Start new clusters after this many rounds. One cluster can be slightly faster than another by
+# chance, which would bias the comparison.
 ROUNDS_PER_CLUSTER = 25
 # If the confidence interval is wider than this, the comparison needs more rounds.
 INTERVAL_WIDTH_MAX = 0.05
@@ -48,10 +48,8 @@ def median_interval(values):
     """
     ordered = sorted(values)
     count = len(ordered)
-    # Each value lies below the true median with probability 1/2, like a coin toss. So the true
-    # median's position in `ordered` varies like the number of heads in `count` tosses: it is count
-    # / 2 on average, with the standard deviation sqrt(count) / 2. For 95 % confidence, go 1.96
-    # standard deviations to each side.
+    # This is the standard formula for a median's 95 % confidence interval. For example, with 100
+    # sorted values, the margin is about 10, so the interval runs from index 40 to 60.
     margin = 1.96 * math.sqrt(count) / 2
     low = max(0, math.floor(count / 2 - margin))
     high = min(count - 1, math.ceil(count / 2 + margin))

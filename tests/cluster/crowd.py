@@ -164,9 +164,8 @@ class SlowReaders:
 class CutOff:
     """What happened to the clients that never read, and to another client at the same time."""
     left: int  # clients that were not disconnected in time
-    # How long the node took to disconnect a client that does not read its answers, in seconds. The
-    # time starts when the node stops accepting requests from the client. This is the maximum over
-    # all such clients.
+    # A client that never reads its answers is soon unable to send. It then stays stalled until the
+    # node disconnects it. This is the longest stall of any client, in seconds.
     stalled: float
     served: int  # how many increments of another, normal client were answered
     longest: float  # the longest latency of these increments, in seconds

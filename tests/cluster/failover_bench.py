@@ -52,8 +52,8 @@ def connections(binaries):
         leader = cluster.wait_leader()
         term = newest_term(cluster)
         followers = [node for node in cluster.ids if node != leader]
-        # Divide by 4, because each pass of the loop breaks at least four connections: one in each
-        # direction between the leader and each of the two followers.
+        # We want to break BROKEN_COUNT connections in total. Each iteration breaks at least four
+        # (two followers, two directions), so divide by 4.
         for _ in range(BROKEN_COUNT // 4):
             # Wait until both followers have reconnected to the leader. A read at a follower
             # succeeds only then.

@@ -147,9 +147,8 @@ def test_leaders_are_spread_and_their_heartbeats_travel_together():
                  "heartbeats")
         writes = cluster.metric("tally_socket_writes_total") - writes
         messages = cluster.metric("tally_sent_messages_total") - messages
-        # Each node leads four Raft groups, which share their connections. So one write to a socket
-        # should carry four heartbeats, or four answers to them. To leave a margin, require only an
-        # average above three.
+        # A node leads four groups, and should send their four heartbeats to a peer in one socket
+        # write. Require an average above three, to leave a margin.
         expect(messages > 3 * writes, f"{messages} messages in {writes} writes")
 
 

@@ -62,8 +62,8 @@ def test_counts_and_survives_the_leader():
             cluster.ctl("inc", "each", peers=only)
         cluster.ctl("--no-forward", "inc", "each")
         expect(cluster.ctl("get", "each").stdout == "4\n", "each node takes increments")
-        # Every node can answer a read itself, and the answer contains all increments that were
-        # acknowledged before.
+        # Check that no node returns a stale value: a read at any node must see the increment that
+        # was just acknowledged.
         for round_number in range(5, 25):
             cluster.ctl("inc", "each")
             for node in cluster.ids:
@@ -136,9 +136,8 @@ def test_a_key_counts_once():
         said = json.loads(cluster.ctl("--json", *outcome, "order-4712", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
 
-        # With `--for 1s`, the idempotency key is valid for one second, and the cluster deletes it
-        # one second after that. The cluster then no longer knows that the increment was applied.
-        # `tallyctl outcome` must report "unknown", and not "never applied".
+        # Let an idempotency key expire. The cluster then forgets that the increment was applied, so
+        # `tallyctl outcome` must say "unknown", not "never applied".
         cluster.ctl("inc", "other", "--once", "short", "--for", "1s")
         time.sleep(2.5)
         said = cluster.ctl("outcome", "other", "--once", "short", code=4).stdout
@@ -372,9 +371,9 @@ def test_a_damaged_node_meets_a_replaced_leader():
         cluster.join(1)
         cluster.ctl("members", "replace", "1", f"1={cluster.address(1)}")
         cluster.ctl("transfer", "1")
-        # While node 5 was down, node 1 was replaced by a new node with the same id, which is now
-        # the leader. Node 5 needs the leader to repair its damaged log, but would reject it as a
-        # stranger. So the other nodes must tell node 5 about the replacement.
+        # Node 5 restarts with a damaged log, which only the leader can repair. But the leader
+        # joined while node 5 was down, so node 5 does not recognise it. The other nodes must
+        # introduce the leader.
         cluster.start(5)
         wait_for(lambda: "follows n1" in cluster.log(5).partition("damaged")[2],
                  "the damaged node 5 follows node 1")
@@ -419,8 +418,8 @@ def test_a_node_catches_up_through_old_lists_of_members():
             # message. Put 700 other entries between them, which is more than one message holds.
             cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.ctl("transfer", "5")
-        # Node 3 now catches up from the leader, node 5. The older log entries do not list node 5 as
-        # a member yet, but node 3 must not disconnect from node 5 because of that.
+        # Restart node 3. It must catch up from the new leader, node 5, although its own log does
+        # not list node 5 as a member yet.
         cluster.start(3)
         cluster.wait_equal(limit=10)
 
@@ -435,8 +434,9 @@ def test_a_new_node_catches_up_although_all_earlier_members_have_left():
             cluster.ctl("bench", "--clients", "1", "--operations", "5000" if node == 3 else "1",
                         peers=leader)
             cluster.join(node)
-            # The new node gets the whole log from the leader. The early entries may not list this
-            # leader as a member yet, but the new node must keep accepting entries from it.
+            # The new node replays the whole log, including old lists of the group's members. The
+            # current leader may be missing from those lists. The new node must not reject the
+            # leader because of that.
             cluster.ctl("members", "replace", str(node - 1), f"{node}={cluster.address(node)}",
                         peers=leader)
             cluster.stop(node - 1)
@@ -623,8 +623,8 @@ def test_members_changes_are_refused_with_a_reason():
         cluster.join(down)
         plan = cluster.ctl("--json", "members", "replace", str(down),
                            f"{down}={cluster.address(down)}", "--plan").stdout
-        # All three members will then be running, so the plan must predict that the group can
-        # survive one failure.
+        # Once the dead node is replaced, the group can survive one failure again. The last step of
+        # the printed plan must say so.
         expect(json.loads(plan)["steps"][-1]["may_fail"] == 1, plan)
         cluster.ctl("inc", "hits")
 
@@ -896,9 +896,8 @@ def test_a_full_disk_frees_what_it_can():
         flags = (*FAST, "--config", config.name)
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
-            # Write several log files that the node can delete when the disk is full. One is not
-            # enough: the first blocks that are freed only refill the file system's reserve for
-            # root, and do not count as free space.
+            # Fill several log files for the node to delete later. Deleting only one would not help,
+            # because the file system reserves the first freed blocks for root.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
             # Do not fill the disk while the node is still preparing its next log file (wal-*.new).
             # On a full disk, the node would delete the unfinished file, and the disk would have
@@ -922,8 +921,8 @@ def test_a_full_disk_frees_what_it_can():
             expect(code == 503 and words in text, f"{code} {text}")
             refused = cluster.ctl("--timeout-ms", "1000", "inc", "hits", code=3).stderr
             expect("disk_full" in refused, refused)
-            # Free enough room for a snapshot, but not for a new log file. The node can then
-            # continue only if it takes a snapshot and deletes its old log files.
+            # Free just enough disk space for a snapshot. The node must free the rest itself, by
+            # deleting the log files that the snapshot replaces.
             os.truncate(filler, filler.stat().st_size - (300 << 10))
             # Normally, the node keeps up to 16 MiB of log entries that a snapshot already covers
             # (kept_log_bytes). On a full disk, it must delete them anyway.
@@ -1094,7 +1093,8 @@ def test_the_file_node_and_the_log_are_of_one_directory():
         (data / "NODE").write_text(re.sub(r"^batch: \d+\n", "", text, flags=re.MULTILINE))
         for file in data.glob("wal-*"):
             file.unlink()
-        # NODE contains a checksum, so the node must notice the edit and refuse to start.
+        # We have edited the file NODE without updating its checksum. The node must notice this and
+        # refuse to start.
         refused("NODE: damaged, its checksum does not fit")
         # Replace this node's identity file, NODE, with one from another cluster. The node must
         # notice that the file does not belong to its log, and refuse to start.
@@ -1109,9 +1109,8 @@ def test_the_file_node_and_the_log_are_of_one_directory():
         # matches the log. Get the original id and the foreign one, to check the error message.
         ids = [re.search(r"directory_id: (\d+)", file.read_text())[1]
                for file in (whole / "NODE", data / "NODE")]
-        # The node now has its own log, but an identity file copied from another cluster. It must
-        # detect this mismatch when it reads the log. If its peers were running, they would reject
-        # the unknown identity first, and we would get a different error. So stop them.
+        # Stop the peers, so that the node fails with the error that we want to test ("files of two
+        # directories were mixed"), and not because a peer rejects it.
         others = [each for each in cluster.ids if each != node]
         for each in others:
             cluster.kill(each)
@@ -1238,15 +1237,15 @@ def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
         cluster.start(3)
         cluster.ctl("inc", "hits")
         cluster.wait_equal()
-        # Node 3 has just connected and reported the length of its log. Node 2 must save this length
-        # on disk within a few seconds.
+        # Each node remembers how long its peers' logs are, to notice when a peer loses entries.
+        # Saving this on disk takes a few seconds. Wait for that before killing node 2.
         time.sleep(3.5)
         cluster.kill(2)
         cluster.ctl("inc", "hits")
         cluster.kill(1)
         cluster.kill(3)
-        # Replace node 3's data directory with an outdated copy. Node 1 stays down, so only node 2
-        # can tell node 3 that it has lost log entries.
+        # Replace node 3's data with the old copy. Node 2 must notice that node 3's log has become
+        # shorter, without help from node 1, which stays down.
         shutil.rmtree(cluster.data(3))
         shutil.copytree(cluster.home / "copy", cluster.data(3))
         cluster.start(2)
@@ -1255,8 +1254,8 @@ def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
         wait_for(lambda: cluster.status()[2].get("repairing"), "node 3 notices the old copy", 5)
 
 
-# Only its peers can tell a node that its data directory is an outdated copy. In this test, no peer
-# is running when the node starts.
+# A node that was restored from an old backup starts while its peers are down. It must find out that
+# its data is outdated when a peer connects later.
 def test_an_outdated_directory_is_noticed_later():
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
@@ -1314,9 +1313,8 @@ def test_the_log_says_that_a_follower_has_lost_entries():
             cluster.wait_equal()
             return f"n{node} lacks entry" in cluster.log(leader)
 
-        # The leader should log that a restarted follower has lost an entry. But sometimes the
-        # follower finds out first, when it connects to its peers, and then the leader logs nothing.
-        # So try up to 20 times.
+        # The leader and the follower race to notice the lost entry. We want to see the leader's log
+        # message, so the leader must win at least once in 20 tries.
         expect(any(is_noticed_by_leader() for _ in range(20)), cluster.log(leader))
 
 
@@ -1783,8 +1781,8 @@ def test_one_foreign_address_does_not_decide():
         said = json.loads(done.stdout)
         expect(said["outcome"] == "unknown" and said["value"] is None, f"{said}")
 
-        # Give tallyctl only the address of a node in another cluster. Every command must report the
-        # mistake at once, without revealing the name of that cluster.
+        # When tallyctl is pointed at the wrong cluster, every command must fail quickly, and must
+        # not reveal that cluster's name.
         began = time.monotonic()
         for arguments in (("inc", "hits"), ("get", "hits"), ("status",), ("members",),
                           ("snapshot",), ("transfer",), ("--json", "transfer"), ("bench",)):
@@ -1904,8 +1902,7 @@ def test_timeouts_hold_with_most_nodes_paused():
         expect_within(1.9, seconds, "an increment with a timeout of 1.5 s")
         expect(done.returncode in (3, 4) and "node" in done.stderr, done.stderr)
         seconds, done = took("--timeout-ms", "1000", "bench", "--seconds", "1", "--clients", "2")
-        # The benchmark sends requests for one second, and the last request may need one more second
-        # to time out.
+        # Allow 2.5 s: 1 s for the benchmark, 1 s for its last request to time out, and some slack.
         expect_within(2.5, seconds, "a bench of 1 s")
         expect(done.returncode in (3, 4), f"{done}")
         expect("no operation has succeeded; node" in done.stderr, done.stderr)

@@ -256,8 +256,9 @@ def test_libraries_count_through_leader_kills():
         files = {where: pathlib.Path(home) / f"count-{where}" for where in ("followers", "all")}
         began = {}
         for name, command in libraries.items():
-            # Start two clients for each library. The client "followers" knows only the two
-            # followers. The client "all" connects first to the leader, which the test will kill.
+            # We will kill the leader, and each library must cope in two situations. With
+            # "followers", it connects only to the followers. With "all", it knows all nodes and
+            # connects to the leader first.
             for where, ports in (("followers", followers), ("all", everyone)):
                 files[where].touch()
                 words = [*command, f"{name}-{where}", str(files[where]), *ports]

@@ -72,9 +72,8 @@ def test_idle_connections_lock_out_nobody():
             with connect(cluster.redis_ports[leader], "127.0.0.1") as client:
                 client.sendall(b"INCR hits\r\n")
                 expect(client.recv(100) == b":2\r\n", "others can count with Redis clients")
-            # So far, the normal clients got in because the node closed idle connections from
-            # another IP address. Now open 300 idle connections from the normal clients' own
-            # address, so that the node cannot tell them apart.
+            # Repeat the attack from 127.0.0.1, the address of the honest clients. Now the node
+            # cannot tell the attacker's idle connections from theirs.
             for connection in occupy(cluster.ports[leader], hello, 300, "127.0.0.1"):
                 stack.enter_context(connection)
             # The normal clients are now locked out, but `tallyctl status` must still work.
@@ -218,8 +217,8 @@ def test_strangers_leave_the_redis_ports_their_sessions():
 
         said = [count(node) for node in cluster.ids]
         expect(said == [b":1\r\n", b":2\r\n", b":3\r\n"], f"{said}")
-        # A restarted node must still be able to serve Redis clients. To do so, it needs to open a
-        # new session, although hostile clients have taken every session that they could get.
+        # Some sessions are reserved for the nodes. So even a node that restarts during the attack
+        # must be able to open a session and serve Redis clients.
         cluster.kill(leader)
         cluster.start(leader)
         cluster.wait_leader()
@@ -286,8 +285,8 @@ def test_one_address_cannot_take_all_keys():
             cluster.ctl("inc", "hits", "--once", f"mine-{i}")
         cluster.ctl("transfer")
         cluster.wait_leader()
-        # The next increment exceeds the limit on idempotency keys. Wait until the followers have
-        # all the keys, so that a follower refuses the increment itself instead of forwarding it.
+        # Let the followers catch up, so that every node knows that we have used up our idempotency
+        # keys and refuses the next increment right away.
         cluster.wait_equal()
         done = cluster.ctl("inc", "hits", "--once", "one-more", code=3)
         expect("keys_full" in done.stderr and "--keys-per-address-max" in done.stderr, done.stderr)
@@ -320,16 +319,13 @@ def test_a_few_addresses_cannot_take_all_keys():
         expect(fill(14) == 1, "the last key")
         # There is no room for another idempotency key, so this increment is refused.
         lost = ("inc", "hits", "--once", "lost")
-        # Accept any exit code. tallyctl reports "not applied" if the node that it contacts refuses
-        # the request. It reports "unknown" if a follower has forwarded the request, because the
-        # network might have delivered a second copy that the leader executed.
+        # Check only the error message, not the exit code. The outcome is "not applied" or
+        # "unknown", depending on whether a follower forwarded the request.
         said = cluster.ctl("--timeout-ms", "2000", *lost, code=None).stderr
         expect("keys_full" in said, said)
         cluster.wait_equal()
-        # Ask whether the refused increment was applied. To make sure that the answer stays true,
-        # the cluster puts the increment's idempotency key into its table, marked "reject from now
-        # on". This must succeed although the table is too full for new increments, because a few
-        # slots are reserved for this purpose.
+        # `tallyctl outcome` must work even when no more increments fit into the table of
+        # idempotency keys. It uses a reserved slot to block the key "lost".
         said = json.loads(cluster.ctl("--json", "outcome", "hits", "--once", "lost", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
         cluster.wait_equal()  # every node checks the limits with its own copy of the keys
@@ -392,9 +388,9 @@ def test_useless_counters_are_found_and_removed():
     with Cluster(BIN, flags=flags, redis=True) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits", "7")
-        # A hostile client creates counters until no more are allowed. The test will then list and
-        # remove them. To make this harder, some counters have the lowest or highest 64-bit value,
-        # or control characters in their names.
+        # An attacker fills the cluster with junk counters. We must be able to list and remove all
+        # of them. That includes counters with extreme 64-bit values, or with control characters in
+        # their names.
         lowest, highest = -2**63, 2**63 - 1
         with connect(cluster.redis_ports[leader]) as stranger:
             file = stranger.makefile("rb")
@@ -496,9 +492,8 @@ def test_a_forged_entry_is_reported_and_repaired():
         # commit_index, round and sent_at_ns.
         append = (integer(1, term + 1) + integer(2, index) + integer(3, term) +
                   integer(4, index + 1) + integer(5, 1) + integer(6, 2000))
-        # Forge a handshake from the leader to the victim. `hello` is a real one, captured on its
-        # way to the other follower. To change its recipient, append a second wanted_node_id field:
-        # protobuf uses the last value.
+        # `hello` is a real handshake from the leader, but it is addressed to another node. Append a
+        # new recipient field that names the victim. In protobuf, the last value of a field wins.
         wanted_node_id = 8
         payload = text(1, hello + integer(wanted_node_id, victim))
         head = b"TLNT" + struct.pack("<HHII", 1, 0, len(payload), 0)

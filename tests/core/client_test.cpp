@@ -141,8 +141,8 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
   expect_open();
 }
 
-// If the cluster has no room for another idempotency key, retrying is pointless. The client must
-// give up at once, even if the outcome is unknown.
+// When the leader has no room for another idempotency key, the client must give up, even if the
+// outcome is unknown. Waiting for room could take days.
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
@@ -150,9 +150,8 @@ TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   // idempotency keys is full. But the network can deliver a forwarded request twice, and the leader
   // might execute the other copy. So the follower must answer "unknown".
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
-  // The client must give up and report "unknown", because the cluster has no room for its
-  // idempotency key. It can trust this refusal: the answer has a log index, so it came through the
-  // log, and not from an outdated follower.
+  // The client must pass this answer on without retrying. Its log index (7) shows that "keys full"
+  // comes from the leader, not from an outdated follower.
   expect_done(1, Outcome::kUnknown, Reason::kKeysFull);
 }
 
@@ -387,7 +386,7 @@ TEST_F(ClientTest, ForwardingIsAskedForOrNot) {
   EXPECT_FALSE(take_send().request.forward);
 }
 
-// ---- The oldest sequence number that has no answer yet
+// ---- Tests for how the client tracks its oldest unanswered command
 
 TEST_F(ClientTest, FirstOutstandingIsTheOldestOneWithoutAnAnswer) {
   const Client::Send first = sent_command(1);
@@ -495,8 +494,8 @@ TEST_F(ClientTest, AnExpiredSessionLeavesAnEarlierAttemptUnknown) {
   EXPECT_TRUE(silent()) << "it must not be executed again in another session";
 }
 
-// A follower answers that the command's outcome is unknown, because the session has expired. The
-// client must report this.
+// The session has expired, and the node cannot tell whether the command was applied before that. So
+// the client must report the outcome as unknown.
 TEST_F(ClientTest, AnExpiryThatSpeaksOfOneCopyEndsAsUnknown) {
   answer(sent_command(), Outcome::kUnknown, Reason::kExpired);
   expect_done(1, Outcome::kUnknown, Reason::kExpired);

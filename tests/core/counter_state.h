@@ -65,9 +65,8 @@ inline Bytes increment_data(const SessionIncrement& increment) {
                   .command = command.view()});
 }
 
-// Returns the data of a log entry for an increment with the idempotency key `key`. The nodes
-// execute only the first increment with this key. The key alone identifies the request, so
-// `increment.session` and the sequence numbers in `increment` are ignored.
+// Builds log entry data for an increment that uses an idempotency key instead of a session. Of
+// several increments with the same `key`, only the first is executed.
 inline Bytes once_data(Bits128 key, const SessionIncrement& increment,
                        uint64_t lifetime_ns = 1'000'000'000, uint64_t key_count_max = 10,
                        Origin origin = {}, uint64_t origin_key_count_max = 0) {

@@ -40,11 +40,8 @@ TEST(Members, AQuorumIsMoreThanHalfOfTheVoters) {
   EXPECT_FALSE(four.has_quorum(ids_of({1, 2}))) << "half is not enough";
 }
 
-// Each data directory has a random id, by which nodes recognise each other. A node that has lost
-// its data gets a new id, and must not be mistaken for the old node.
-//
-// The first argument of accepts_directory() is the id that this node remembers for a peer. The
-// second is the id that the peer presents now.
+// Nodes recognise each other by the random id of their data directory. A peer that had id 7 and now
+// has id 8 has lost its data. It must not be mistaken for the old node.
 TEST(Members, ANodeThatLostItsDataIsNotTheSameNode) {
   EXPECT_TRUE(accepts_directory(7, 7, /*was_added=*/false, /*waits=*/false));
   EXPECT_FALSE(accepts_directory(7, 8, /*was_added=*/true, /*waits=*/false));
@@ -74,17 +71,16 @@ TEST(MemberLists, AReportOnlyAddsNodes) {
   EXPECT_FALSE(lists.contains(NodeId(3), 34));
   EXPECT_FALSE(lists.contains(NodeId(1), 0)) << "no real directory has the id 0";
   EXPECT_FALSE(lists.is_listed(NodeId(2), 99, /*was_added=*/true)) << "it must not take part";
-  // Only members may tell this node about other members. Node 3 is not a member according to this
-  // node's own list. So when node 3 says that node 4 is a member, it is ignored.
+  // We accept reports only from nodes that our own log lists as members. Node 3 is not one of them.
+  // So its report about node 4 must be ignored.
   lists.add_report(NodeId(3), {LogIndex(9), {{.id = NodeId(4), .directory_id = 44}}});
   EXPECT_TRUE(lists.find(NodeId(4)).empty());
   // A peer's new list of members replaces the one that it reported before. Node 2 now reports an
   // empty list, so its earlier claim about node 3 must be forgotten.
   lists.add_report(NodeId(2), {LogIndex(900), {}});
   EXPECT_FALSE(lists.contains(NodeId(3), 99));
-  // Node 1 has told this node that node 3 is a member as of log index 9. Now this node gets entry 9
-  // itself, and the entry does not list node 3. The node must believe its own log, and ignore what
-  // node 1 said.
+  // Earlier, a peer claimed that log entry 9 makes node 3 a member. Now we get entry 9 ourselves,
+  // and it lists only node 1. We must believe our own log.
   lists.set_own({LogIndex(9), {{.id = NodeId(1)}}});
   EXPECT_TRUE(lists.find(NodeId(3)).empty());
 }
@@ -251,7 +247,8 @@ TEST_F(RaftMembers, AChangeIsUndoneWithItsEntry) {
 // attacker could remove all honest nodes before anybody notices.
 TEST_F(RaftMembers, AForgedChangeThatNoLeaderCanHaveMadeIsIgnored) {
   group.expect_forgery();
-  // The forged entry makes node 3 the only member in a single step.
+  // The attacker wants node 3 to be the only member, and skips the joint consensus that Raft
+  // requires for this change.
   const Members wanted(members_of({3}));
   AppendRequest append;
   append.term = Term(9);
@@ -359,9 +356,8 @@ TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   const auto index_for = [&](NodeNumber from, uint64_t its_term) {
     return group.raft(1).read_index_for(NodeId(from), Term(its_term)).value();
   };
-  // A follower asks the leader up to which log index it must apply entries before serving a read.
-  // The leader may answer at once only if the follower is in the same term, and so still follows
-  // it. Otherwise, index_for() returns 0.
+  // Node 2 asks the leader for the commit index, to serve a read. It gets the index only if its
+  // term matches the leader's, and 0 otherwise.
   EXPECT_EQ(index_for(2, term), group.commit(1));
   EXPECT_EQ(index_for(2, term - 1), 0u);
   EXPECT_EQ(index_for(2, term + 1), 0u);
@@ -450,9 +446,8 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
       media.hard_state.term, {last.index, last.term, last.log_time}, members(3), {.id = NodeId(3)});
   media.hard_state = formed.hard_state;
   media.entries.insert(media.entries.end(), formed.entries.begin(), formed.entries.end());
-  // A RaftCluster reports a bug if a committed entry ever disappears. Here that happens on purpose:
-  // node 3 was isolated when the entry "lost" was committed, and now continues without the other
-  // nodes. So use a new RaftCluster, which has never seen that entry.
+  // Continue in a new RaftCluster. This test loses a committed entry on purpose, and the old
+  // RaftCluster would report that as a bug.
   RaftCluster next({.node_count = 5, .voter_count = 3});
   next.crash(1);
   next.crash(2);
@@ -464,15 +459,15 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   EXPECT_EQ(next.data_at(3, last.index.value()), "kept");
   EXPECT_NE(next.data_at(3, last.index.value() + 1), "lost");
 
-  // The new group must be able to grow. Add nodes 4 and 5, first as non-voters (written as negative
-  // ids) and then as voters.
+  // Grow the group back to three nodes. A minus sign means that the node joins without a vote at
+  // first.
   ASSERT_EQ(next.change_members(3, members_of({3, -4, -5})), "");
   next.run(500ms);
   ASSERT_EQ(next.change_members(3, members_of({3, 4, 5})), "");
   next.run(500ms);
   EXPECT_EQ(next.raft(5).members(), Members(members_of({3, 4, 5})));
-  // Node 5 must have accepted node 3's whole log, including the entries from form_new_group(). It
-  // would have refused them if they broke the rules for changing members.
+  // The new node 5 must have the same log as the leader, node 3. This shows that followers accept
+  // the entries that the recovery added.
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
   // Node 3 has formed a new group without node 1, which was believed to be dead. Now node 1 comes

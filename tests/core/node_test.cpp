@@ -214,8 +214,7 @@ class NodeTest : public ::testing::Test {
     receive(2, VoteReply{.term = Term(1), .pre_vote = false, .granted = true});
     ASSERT_TRUE(node_->raft().is_leader());
   }
-  // Options for the acknowledgement that the test sends on behalf of node 2. If `full` is true,
-  // node 2 reports that its disk is full.
+  // Options for acknowledge(). Set `full` to make the follower report a full disk.
   struct Says {
     bool full = false;
   };
@@ -239,7 +238,8 @@ class NodeTest : public ::testing::Test {
     request(100, OpenSessionRequest{});
     sync_all();
     acknowledge(2);
-    // A session's id is the index of the entry that opened it. Index 1 holds the leader's no-op.
+    // The new session has id 2, because the entry that opened it is at log index 2, after the
+    // leader's no-op.
     ASSERT_EQ(answer(100)->index, LogIndex(2));
     network_.sent_.clear();
     storage_.writes_.clear();
@@ -511,14 +511,14 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   add_once(3);
   expect_answer(3, Outcome::kOk, Reason::kNone);
 
-  // The node becomes a follower. It still has no room for another idempotency key, so it must
-  // refuse a request with a new key.
+  // The table of idempotency keys is full again. Check that the node also refuses a new key when it
+  // is a follower.
   follow(2, 2);
   request(4, ExecuteOnceRequest{
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
   expect_answer(4, Outcome::kNotApplied, Reason::kKeysFull);
-  // Idempotency keys expire only when a log entry is applied, and a follower cannot append entries.
-  // So it makes the leader append a harmless one, by asking to close a session that does not exist.
+  // The follower must also send the leader a dummy request. This creates a log entry, and only
+  // applying an entry frees expired idempotency keys.
   const auto* forwarded = last_to<ClientRequest>(2);
   ASSERT_NE(forwarded, nullptr);
   EXPECT_TRUE(std::holds_alternative<CloseSessionRequest>(forwarded->operation));
@@ -591,7 +591,7 @@ TEST_F(NodeTest, TheNumberOfCommandsInAnEntryMayChange) {
 TEST_F(NodeTest, AJumpOfTheClockDoesNotEnterTheLog) {
   lead_with_session();
   const LogTime before = node_->raft().log().last_log_time();
-  // Such a jump happens, for example, when the computer was paused.
+  // Simulate a computer that wakes up after being suspended for an hour.
   clock_.now_ += std::chrono::hours(1);
   increment(1);
   EXPECT_FALSE(node_->raft().is_leader());
@@ -691,8 +691,8 @@ TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   // nonzero id for this repair.
   EXPECT_NE(stored.repair, 0u);
 
-  // Build a heartbeat that tells the damaged node up to which index it must refill its log. The
-  // node must ignore this index unless the heartbeat carries the id of the node's current repair.
+  // Build a heartbeat that says "your log is repaired once you have entry 1". Give it the wrong
+  // repair id, so the node must ignore this.
   append.entries.clear();
   append.prev_log_index = LogIndex(1);
   append.prev_log_term = Term(4);
@@ -1090,8 +1090,8 @@ TEST_F(NodeTest, ReadsOfAFollowerShareAQuestionButNotAnOldAnswer) {
   EXPECT_NE(answer(1), nullptr);
   EXPECT_NE(answer(2), nullptr);
   EXPECT_EQ(answer(3), nullptr) << "the answer is older than this read";
-  // Reads 3 and 4 each make the node ask the leader for a read index. The leader answers the later
-  // question first. That answer is recent enough for both reads, so the node must serve both.
+  // The leader's answer for a newer read is also valid for all older reads. So answering read 4
+  // must also complete read 3, which is still waiting.
   get(4);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 1));
   EXPECT_NE(answer(3), nullptr);
@@ -1100,8 +1100,8 @@ TEST_F(NodeTest, ReadsOfAFollowerShareAQuestionButNotAnOldAnswer) {
   EXPECT_TRUE(noted(NoteKind::forward_answer_late));
 }
 
-// A read can carry a token, which names a log entry such as the client's last write. Any node that
-// has applied this entry can answer without asking the leader.
+// A client wants to read its own last write. It sends that write's term and index (a "token") with
+// the read. Any node that has applied this entry can answer without asking the leader.
 TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   start();
   follow(2);
@@ -1116,9 +1116,8 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   expect_answer(1, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(1)->age, kAgeUnknown);
   EXPECT_EQ(last_to<ClientRequest>(2), nullptr);
-  // The client wants an answer that reflects entry 2 of term 1, but the node does not have this
-  // entry yet. The entry might not exist at all, so the node must ask the leader for the commit
-  // index to find out.
+  // The client wants to read a state that includes log entry 2. The node has only entry 1, so
+  // either it is behind or the client is wrong. It must ask the leader to find out.
   read(2, 1, 2);
   ASSERT_NE(last_to<ClientRequest>(2), nullptr);
   receive(2, read_index(last_to<ClientRequest>(2)->request_id, 2));
@@ -1160,8 +1159,8 @@ TEST_F(NodeTest, WithoutALeaderOnlyAStaleReadIsAnswered) {
   EXPECT_EQ(answer(3)->age, clock_.now_ - read_at);
   request(4, QueryRequest{.query = get_query("hits"), .stale = true});
   expect_answer(4, Outcome::kOk, Reason::kNone);
-  // This client accepts a stale value (the last argument), but only from a node that has applied
-  // entry 2 of term 1. This node lacks that entry and has no leader to ask, so it must refuse.
+  // The client accepts old data, but nothing older than log entry 2. The node has only entry 1 and
+  // no leader, so it must refuse.
   request(5, QueryRequest{get_query("hits"), {Term(1), LogIndex(2)}, true});
   expect_answer(5, Outcome::kNotApplied, Reason::kNotLeader);
 }
@@ -1206,9 +1205,9 @@ TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
     const uint64_t passed = last_to<ClientRequest>(3)->request_id;
     receive(3,
             ClientResponse{.request_id = passed, .outcome = Outcome::kRejected, .reason = reason});
-    // The follower may report "rejected" only for kRefused, which means that the counter would go
-    // out of bounds. The leader remembers that answer in the session, so a duplicate of the request
-    // fails too. In the other cases, a duplicate may have succeeded, so the outcome is "unknown".
+    // The network may have duplicated the forwarded request, and the other copy may have succeeded.
+    // So the follower must report "unknown". The exception is kRefused (counter out of bounds),
+    // because then all copies get the same answer.
     const bool of_request = reason == Reason::kRefused;
     expect_answer(id, of_request ? Outcome::kRejected : Outcome::kUnknown, reason);
   }
@@ -1726,8 +1725,8 @@ TEST_F(NodeTest, AFollowerWhoseStateIsReadAppliesAtOnce) {
   follow(2);
   append_and_commit(1, 0);
   sync();
-  // Before a client reads a follower's state, it sends a ReadIndexRequest to learn which log
-  // entries the follower must apply first. Send this request, so that the follower expects a read.
+  // A client wants to read from this follower. It first asks which log entries must be applied for
+  // an up-to-date answer. The follower passes this question on to the leader, node 2.
   request(7, ReadIndexRequest{});
   const auto* asked = last_to<ClientRequest>(2);
   ASSERT_NE(asked, nullptr);

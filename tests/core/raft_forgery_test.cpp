@@ -171,8 +171,8 @@ TEST_F(RaftForgery, CommittedEntriesStay) {
 TEST_F(RaftForgery, ALeaderWithForgedEntriesDoesNotStay) {
   three.expect_forgery();
   const uint64_t term = three.term(1);
-  // An attacker replaces a committed entry in n2's log. The forged log ends with a higher term,
-  // which lets n2 win an election.
+  // Give n2 a forged log that contradicts a committed entry. The log looks newer than all others
+  // (term + 1), so n2 gets elected.
   three.boot(2, {Term(term + 1), kNoNode}, {1, term + 1, term + 1, term + 1});
   three.elect(2);
   ASSERT_EQ(three.leader(), 2u);

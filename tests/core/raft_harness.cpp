@@ -23,8 +23,8 @@ std::string name(NodeNumber node) { return fmt::format("n{}", node); }
 struct CheckFailure : std::runtime_error {
   using std::runtime_error::runtime_error;
 };
-// Only tests may turn a CHECK into an exception, because the Raft object is then in an unknown
-// state and must not be used again.
+// Turns a failed CHECK into an exception. Do this only in tests, and never use the Raft object
+// afterwards: its state is unknown.
 void throw_check_failure(const std::string& message) { throw CheckFailure(message); }
 
 // While an object of this class exists, a failed CHECK throws a CheckFailure.
@@ -342,8 +342,8 @@ void RaftCluster::step(NodeNumber number, std::vector<Input> inputs) {
     const Output before = output_;
     const uint64_t synced = finish_writes(node, SIZE_MAX);
     step_once(node, {Synced{synced}});
-    // The second call of step_once() has overwritten output_. But the caller still needs to know
-    // which of its `inputs` Raft refused in the first call, so restore that list.
+    // step_once() has just overwritten output_. Restore the list of refused proposals, because the
+    // caller still needs it.
     output_.refused = before.refused;
   }
 }

@@ -96,9 +96,8 @@ class RaftCluster {
   // Advances the clock to the node's next deadline, and wakes the node. For a follower or
   // candidate, this deadline is its election timeout.
   void timeout(NodeNumber node);
-  // Advances the clock of `node` until the node stops assuming that its leader is alive, and so is
-  // willing to vote for another node. The clock stops before the node would begin an election
-  // itself.
+  // A node refuses to vote while it believes that its leader is alive. This function advances the
+  // node's clock until it would vote again, but stops before its election timeout.
   void lapse(NodeNumber node);
   // Lets time pass on all nodes. Every message arrives immediately, in the order of sending.
   void run(Duration duration);

@@ -132,7 +132,8 @@ void RaftInvariants::check_log_matching(const Raft& raft) {
   }
 }
 
-// Checks that the node was allowed to commit its entries, and adds the new ones to `committed_`.
+// Fails the test if the node has committed an entry illegally, for example without a quorum. Also
+// remembers the committed entries, to compare them with those of other nodes.
 void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
                                       const std::vector<const Media*>& media) {
   const size_t commit = raft.commit_index().value();
@@ -145,9 +146,8 @@ void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
     return fail(fmt::format("{}: committed up to {}, but not what others did", who, commit));
   }
   if (commit <= committed_.size()) return;
-  // A follower only learns of commits from a leader, so it can never be the first to commit an
-  // entry. This node is the first, so it must be the leader, or must have just stepped down.
-  // `seen.leader` says whether it was the leader at the previous check.
+  // This node has committed an entry before any other node. Only a leader may do that. So the node
+  // must be the leader now, or have been the leader at the previous check (`seen.leader`).
   if (!raft.is_leader() && !seen.leader) fail(who + ": a follower commits what no leader has");
   // A leader never commits an entry of an older term merely because a quorum stores it (§3.6.2 of
   // the Raft thesis).

@@ -66,9 +66,9 @@ class RaftInvariants {
     Entry entry;
     Term previous_term;
   };
-  // The highest values of `round` and `sent_at` that a follower has received in the append requests
-  // of one term. A follower only copies these fields into its replies, so a higher value in a reply
-  // is a bug.
+  // The leader puts a heartbeat number (`round`) and a timestamp (`sent_at`) into each request, and
+  // the follower sends both back. This struct holds the highest values that a follower has received
+  // in one term. A higher value in a reply is a bug.
   struct Echo {
     uint64_t round_max = 0;
     Time sent_at_max = Time::min();
@@ -95,9 +95,8 @@ class RaftInvariants {
   // For each pending read: the highest index that was committed on any node when the read was
   // requested.
   std::map<uint64_t, LogIndex> reads_;
-  // For each node and term: the highest heartbeat number and sending time that the node has
-  // received from the leader. The node copies these values into its replies, so a reply must never
-  // contain higher ones.
+  // For each follower and term: the highest heartbeat number and timestamp received from the
+  // leader. Used to check that replies never contain higher ones.
   std::map<std::pair<NodeId, Term>, Echo> echoes_;
 };
 

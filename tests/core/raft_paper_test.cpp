@@ -296,7 +296,8 @@ TEST_F(RaftPaper, AHeartbeatCommitsNoMoreThanItVerifies) {
   three.cut(1, 2);
   three.elect(1);
   ASSERT_EQ(three.commit(1), 3u);
-  // This heartbeat says that entry 3 is committed, but confirms a match only up to entry 1.
+  // Send node 2 a heartbeat with prevLogIndex 1 and leaderCommit 3. Node 2 must commit only entry
+  // 1, because its later entries may differ from the leader's.
   send(three, 1, 2, append_request(3, {1, 1}, 3));
   EXPECT_EQ(three.commit(2), 1u);
 }
@@ -774,7 +775,7 @@ TEST_F(RaftPaper, AReadIsNotConfirmedByAnswersToAnEarlierLeadership) {
   three.deliver_all();
   three.elect(2);
   three.elect(1);
-  // Node 1 now leads again, in term 3. Deliver the old heartbeat, so that node 2 answers it.
+  // Node 1 is the leader again, in term 3. Only now does its heartbeat from term 1 reach node 2.
   send(three, 1, 2, late);
   three.deliver_all();
   three.isolate(1);
@@ -919,9 +920,8 @@ TEST_F(RaftPaper, FollowersReplaceALeaderThatIsGoneWithoutATimeout) {
   EXPECT_EQ(five.leader(), 2u);
 }
 
-// After the leader has crashed, n2 is the first to ask for votes. It cannot win, because it lacks
-// the newest entry. n3 must then begin its own election soon, without waiting for a whole election
-// timeout.
+// Node 3 must become the leader within 100 ms after node 1 crashes, even though node 2 tries first
+// and fails because its log is out of date.
 TEST_F(RaftPaper, WithoutTheLeaderTheNextFollowerTriesSoon) {
   three.elect(1);
   three.run(200ms);
@@ -1030,9 +1030,8 @@ TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
   cluster.step(1, {Transfer{NodeId(2)}});
-  // Drop the message that asks node 2 to take over. The leader must stop using its lease anyway:
-  // the message might still arrive, and node 2 would then commit writes without waiting for this
-  // lease to end.
+  // Make the transfer fail by dropping the message to node 2. The leader cannot tell a lost message
+  // from a slow one, so it must assume that node 2 may still take over at any moment.
   cluster.drop(1, 2);
   cluster.run(1100ms);
   ASSERT_EQ(cluster.leader(), 1u);

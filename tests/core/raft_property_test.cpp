@@ -162,7 +162,8 @@ struct Totals {
   uint64_t voter_changes = 0;
 };
 
-// A Raft group on which the random actions are carried out.
+// A simulated Raft cluster that the test drives with random actions, such as delivering a message
+// or crashing a node.
 class World {
  public:
   explicit World(const RaftCluster::Options& options) : cluster_(options) {
@@ -229,7 +230,8 @@ class World {
     return leader != 0 && cluster_.commit(leader) == cluster_.log_terms(leader).size();
   }
 
-  // Carries out an action that affects messages. Returns false if `action` is of another kind.
+  // Handles the network actions, such as delivering or dropping a message. Returns false if
+  // `action` is not one of them.
   bool move_message(const Action& action) {
     std::deque<Flight>& flights = cluster_.flights();
     if (action.kind > Kind::kDropMany) return false;
@@ -352,8 +354,8 @@ class World {
   }
 
   RaftCluster cluster_;
-  // The number of the last proposal or read that this class has created. It starts at 1000, so that
-  // it does not collide with the numbers that cluster_ gives to its own requests.
+  // Each proposal or read needs a unique id. cluster_ uses the low ids for its own requests, so
+  // this class counts up from 1000.
   uint64_t proposed_ = 1000;
 };
 

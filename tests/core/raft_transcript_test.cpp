@@ -65,8 +65,8 @@ Duration parse_duration(const std::string& text) {
 // Runs the commands of one file in tests/core/transcripts. Each file gets its own Raft group.
 class Interpreter {
  public:
-  // Runs a series of commands from a transcript file. Returns a description of what they caused,
-  // line by line. For an unknown command, the description is an error message.
+  // Runs `commands` and returns their output, one string per line. An unknown command produces an
+  // error message as its output.
   Words run(const std::vector<std::string>& commands) {
     Words lines;
     for (const std::string& command : commands) {

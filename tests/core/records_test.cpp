@@ -81,9 +81,8 @@ TEST(Records, RefusesCommandsForRecordsThatHaveChanged) {
   EXPECT_EQ(execute(records, "merge hosts a@1 env=qa"), "version=3 count=1");
   EXPECT_EQ(execute(records, "delete hosts a@1"),
             "refused: the record 'a' was changed after version 1: it has version 3");
-  // In the next command, "{}" selects all records, and "@2" demands that none has changed since
-  // version 2. The table has two records: `a` has changed since then, and `b` has not. So the
-  // command must delete nothing, not even `b`.
+  // Try to delete all records ("{}"), provided that none has changed since version 2 ("@2"). Record
+  // `a` has changed. So the command must be refused, and the data must stay the same.
   const uint64_t hash = records.hash();
   EXPECT_EQ(execute(records, "delete hosts {}@2"),
             "refused: the record 'a' was changed after version 2: it has version 3");

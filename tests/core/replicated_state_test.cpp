@@ -196,10 +196,8 @@ TEST_F(ReplicatedStateTest, AnAnswerBelongsToOneCommand) {
   const SessionId session = opened();
   // An attacker sends a command with the client's next sequence number.
   const Result first = add(session, 1, 0, 1, "junk");
-  // A session stores the answer for each sequence number, and repeats it when a client retries.
-  // Here an attacker has used the client's session to send a different command as number 1. The
-  // client's own increment must be rejected. Repeating the stored "OK" would report success for an
-  // increment that never ran.
+  // Sequence number 1 was already used for a different command. Reject this increment, because
+  // returning the saved "OK" would claim that it was executed.
   EXPECT_EQ(add(session, 1, 5), rejected(Reason::kOtherCommand)) << "another counter";
   EXPECT_EQ(add(session, 1, 5, 1, "junk"), rejected(Reason::kOtherCommand)) << "another delta";
   EXPECT_EQ(add_within(session, 1, 0, 0, 9), rejected(Reason::kOtherCommand)) << "other bounds";
@@ -293,8 +291,8 @@ TEST_F(ReplicatedStateTest, TheKeysOfOneAddressLeaveRoomForOthers) {
   EXPECT_EQ(add(5, 7), ok(5)) << "the keys were forgotten";
 }
 
-// A few clients must not be able to fill the table of idempotency keys. So each client address may
-// take only half of the free space.
+// All clients share one table of idempotency keys. A few greedy clients could fill it. To prevent
+// this, each address gets at most half of the space that is left.
 TEST_F(ReplicatedStateTest, AFewAddressesCannotFillTheTableOfKeys) {
   uint64_t last_key = 0;
   // Sends increments with new idempotency keys from the client address `origin` until one is
@@ -332,15 +330,14 @@ TEST_F(ReplicatedStateTest, AnAddressWithoutRoomForKeysCanStillAskForAnOutcome) 
   EXPECT_EQ(send(4, {.delta = 1}), ok(2));
 }
 
-// A command that reuses an expired idempotency key needs no extra room, because the expired key is
-// still in the table. So the command must be executed even if the table is full.
+// A full table blocks only new idempotency keys. An expired key that is still in the table can be
+// used again, because it takes no extra space.
 TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 2), ok(1));
   EXPECT_EQ(add_once({0, 2}, {.delta = 1}, 1000, 2), ok(2));
   now_ = 11;
-  // Reusing an expired idempotency key must succeed even though the table of keys is full. If the
-  // node deleted the old key and then found no room for the new one, it would forget that the first
-  // increment ever happened.
+  // Reuse the expired key while the table is full. This must succeed, because the key still
+  // occupies its old slot.
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 1), ok(3)) << "the limit is lower now";
 }
 
@@ -527,8 +524,8 @@ TEST_F(ReplicatedStateTest, ZeroIsAbsent) {
   EXPECT_EQ(add(session, 4, 1), ok(1)) << "and it starts from 0 again";
 }
 
-// Provides two ReplicatedState objects, each with the same open session. The tests change the two
-// objects in different ways, and compare their hashes.
+// A fixture for comparing the hashes of two states. Both states start out identical, with one open
+// session.
 class StateHashTest : public ReplicatedStateTest {
  protected:
   void SetUp() override {
@@ -536,12 +533,11 @@ class StateHashTest : public ReplicatedStateTest {
     swap();
     opened();
   }
-  // These tests compare two states, but commands always go to `state_`. Swapping it with `other_`
-  // lets a test send commands to the second state.
+  // Exchanges the two states, so that the following commands go to the other one.
   void swap() { std::swap(state_, other_); }
-  // The tests change two copies of the state in different ways, and then compare their hashes. But
-  // the hash also covers side effects, such as the answers stored for retries. This function makes
-  // these side effects equal in both copies, so that only the change under test matters.
+  // A state saves its answers to commands, in case a client retries. These answers affect the hash,
+  // but the tests want to compare only the counters. So this function clears the old answers in
+  // both states.
   void forget_answers() {
     for (int i = 0; i < 2; ++i) {
       // Bring both states to the same log index.
@@ -611,8 +607,8 @@ TEST(StateHash, DoesNotDependOnWhenItIsComputed) {
     asked_once.apply(entry);
     EXPECT_NE(asked_often.state_hash(), before);
   };
-  // The hash of a changed session is recomputed only when it is needed, or when too many sessions
-  // (more than 64) have changed. Use enough sessions to test the second case, too.
+  // Use more than 64 sessions, because the state hash is updated by a different code path once that
+  // many sessions have changed.
   constexpr uint64_t kSessionCount = 100;
   for (uint64_t i = 0; i < kSessionCount; ++i) apply(open_data(1000, kSessionCount));
   for (uint64_t number = 1; number <= kSessionCount; ++number) {

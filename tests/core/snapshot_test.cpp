@@ -187,8 +187,9 @@ TEST(Snapshot, ALaterFormatIsNamed) {
   EXPECT_NE(loader.add(piece).find("format 5"), std::string::npos);
 }
 
-// Each piece of a snapshot must hold at least one whole item, such as a session. Sending a piece
-// takes a round trip, so smaller pieces would be far too slow.
+// A snapshot is sent in pieces, and each piece costs a network round trip. One-byte pieces would
+// take forever. So a piece holds at least one whole item, such as a session, even if we ask for
+// less.
 TEST(Snapshot, APieceHasRoomForAWholeItem) {
   ReplicatedState state = counter_state();
   state.apply({LogIndex(1), Term(1), LogTime(1), EntryType::kCommand, open_data()});

@@ -25,7 +25,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       if (http.method == "GET") {
         records.read(text, reply);
       } else {
-        // The server must not pass invalid commands on to the node.
+        // Check that no HTTP request, however malformed, gets translated into an invalid command.
         CHECK(records.command_error(text).empty(), "{}", text);
         records.apply(tally::LogTime(1), text, reply);
       }

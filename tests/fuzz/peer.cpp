@@ -161,8 +161,8 @@ class PeerFuzz {
     forge({endpoint_of(NodeId(from)), endpoint_of(NodeId(target_->id())), message()});
   }
 
-  // Sends a forged message to the node under test. The message is encoded and decoded first. If
-  // that fails, it is dropped, because on a real network it would never reach a node.
+  // A real attacker can only send bytes, which the node must decode. So encode the forged message
+  // and decode it again. Deliver it to the node under test only if this succeeds.
   void forge(const Envelope& envelope) {
     std::string bytes;
     encode_frame(envelope, kForgedGroup, bytes);

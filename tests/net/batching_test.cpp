@@ -16,8 +16,8 @@ constexpr Time kStart = Time(std::chrono::hours(1));
 
 class BatchingTest : public testing::Test {
  protected:
-  // Tells `batching_` that the leader's event loop has run once, at the time `at`. `last` and
-  // `committed` are the leader's last log index and its commit index.
+  // Simulates one iteration of the leader's event loop at the time `at`. For the other parameters,
+  // see the fields of Batching::Turn.
   void turn(Duration at, uint64_t last, uint64_t committed, bool heard = true, bool leads = true,
             size_t answered = 10) {
     batching_.on_turn({.began = kStart + at,
@@ -166,8 +166,7 @@ TEST_F(BatchingTest, WhoLeadsNoLongerKeepsNothing) {
 }
 
 TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
-  // After a commit, the leader waits for its ten clients' next requests, to batch them. But one
-  // client is always too slow.
+  // Simulate eight batches. After each, the leader waits for 10 new requests, but only 9 arrive.
   for (int i = 0; i < 8; ++i) {
     batch(10, 9);
     EXPECT_TRUE(waited_) << i;

@@ -52,8 +52,9 @@ TEST_F(ClientSlotsTest, OthersGetAPlaceFromTheAddressWithTheMost) {
   EXPECT_EQ(displaced_, 2u) << "the client that has been silent for longest";
   EXPECT_TRUE(come(6, 9));
   EXPECT_EQ(displaced_, 3u);
-  // A second client from IP address 8 is refused. All connection slots are taken, and address 7 has
-  // only one more than address 8. Moving a slot from 7 to 8 would be no fairer.
+  // The server is full: address 7 has two connections, and address 8 has one. Now another client
+  // connects from address 8. It is refused, because taking a slot from address 7 would only reverse
+  // the imbalance.
   EXPECT_FALSE(come(7, 8));
   // Address 7 already has the most slots.
   EXPECT_FALSE(come(7, 7));

@@ -49,9 +49,8 @@ TEST_F(HeldSessionsTest, RequestsWithoutAnAnswerCount) {
 
 // HeldSessions must forget ended sessions, or its memory would grow with every client address.
 TEST_F(HeldSessionsTest, ManyAddressesComeAndGo) {
-  // Each of 10,000 client addresses opens one session, which then ends. No address reaches its
-  // session limit, which is what normally triggers a cleanup. HeldSessions must forget these
-  // sessions anyway.
+  // Let 10,000 addresses each open one session, which ends at once. These sessions must not pile up
+  // in memory.
   for (uint64_t origin = 1; origin <= 10'000; ++origin) {
     EXPECT_TRUE(open(origin));
     open_.clear();

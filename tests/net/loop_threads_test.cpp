@@ -87,8 +87,8 @@ void wait_for(const std::atomic<bool>& flag) {
   while (!flag) std::this_thread::sleep_for(milliseconds(1));
 }
 
-// If one thread ends the event loop while the other is blocked, run() must wait for the blocked
-// thread.
+// Checks that run() returns only after both threads have finished, even if one is still in a slow
+// call when the event loop ends.
 TEST(LoopThreads, EndsOnlyWhenTheOtherThreadIsBack) {
   LoopThreads threads(milliseconds(2));
   const std::thread::id first = std::this_thread::get_id();
@@ -110,7 +110,7 @@ TEST(LoopThreads, EndsOnlyWhenTheOtherThreadIsBack) {
       // The first thread blocks, so the second takes over the event loop.
       EXPECT_FALSE(threads.block([&] { wait_for(taken_over); }));
     } else {
-      // Later the second thread blocks, so the first takes over again.
+      // Now block the second thread, so that the first thread has to run the event loop again.
       second_went = true;
       EXPECT_FALSE(threads.block([&] {
         wait_for(given_back);
@@ -120,8 +120,8 @@ TEST(LoopThreads, EndsOnlyWhenTheOtherThreadIsBack) {
     }
     return true;
   });
-  // run() must have waited for the second thread, which was still blocked. Otherwise, that thread
-  // could use objects that are destroyed after run() returns.
+  // Check that run() waited for the blocked thread. A thread that outlived run() could use
+  // destroyed objects.
   EXPECT_TRUE(returned);
 }
 

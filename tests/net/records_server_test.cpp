@@ -12,8 +12,9 @@
 namespace tally {
 namespace {
 
-// Translates an HTTP request into a command or query for the state machine, such as "select t a".
-// For an invalid request, returns the HTTP status code as text.
+// The server turns each HTTP request into a line of text for the state machine, such as "select t
+// a". This function returns that text. If the server refuses the request, it returns the status
+// code, such as "400".
 std::string translate(std::string_view method, std::string_view address,
                       std::string_view body = "") {
   const std::string_view path = address.substr(0, address.find('?'));

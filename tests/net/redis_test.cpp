@@ -155,8 +155,8 @@ class RedisTest : public testing::Test, protected RedisOwner {
   Duration skipped_{0};  // how far the server's clock is ahead of the real time
   bool leads_ = true;
   std::string leader_address_;
-  // Set this to make reads wait for log entries. For example, if this is 2 and the log is applied
-  // up to entry 5, a new read must wait until entry 7 is applied.
+  // How many log entries the node pretends to be behind the leader. A read is answered only after
+  // that many more entries are applied.
   uint64_t index_ahead_ = 0;
   std::deque<Envelope> requests_;
   std::unique_ptr<RedisServer> server_;
@@ -636,8 +636,9 @@ TEST_F(RedisTest, ASessionIdIsLongAndCannotBeGuessed) {
   EXPECT_EQ(counters_in(state_).value("a"), 0);
 }
 
-// The INCR commands of all clients share one session. An attacker must not be able to use up its
-// sequence numbers, or later increments would be dropped as duplicates.
+// The server sends all INCR commands through one session, and numbers them 1, 2, 3, and so on. If
+// an attacker could send number 2 first, the real number 2 would be dropped as a duplicate. So the
+// attacker's commands must be refused.
 TEST_F(RedisTest, AStrangerCannotMakeIncrementsVanish) {
   EXPECT_EQ(ask("INCR orders"), ":1\r\n");
   // The attacker can guess the session's number, but not its secret.
@@ -649,8 +650,8 @@ TEST_F(RedisTest, AStrangerCannotMakeIncrementsVanish) {
   EXPECT_EQ(counters_in(state_).value("orders"), 50);
 }
 
-// When the leader refuses a forwarded request because of its session or sequence number, the
-// follower must tell the client why, so that the client stops repeating it.
+// If the leader refuses a request because of a bad session or sequence number, the follower must
+// tell the client why. Otherwise, the client would keep retrying.
 TEST_F(RedisTest, AFollowerSaysWhyASequenceNumberIsWrong) {
   const std::string session = open_session();
   for (const auto& [reason, words] :

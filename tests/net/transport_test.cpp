@@ -131,8 +131,8 @@ class TestNode final {
     port_->flush();
   }
   TestGroup& group(size_t position) { return groups_[position]; }
-  // Returns what this node reports about its peer at `position` in the list of peers. If the node
-  // hosts several Raft groups, the first one is asked.
+  // Returns this node's view of one of its peers, such as whether it is connected. Uses the node's
+  // first Raft group.
   net::Status::Peer peer(int position = 0) const { return groups_[0].status().peers(position); }
   Transport& transport() { return *groups_[0].transport; }
   TlsCredentials& credentials() { return *credentials_; }
@@ -271,9 +271,8 @@ class TransportTest : public testing::Test {
     visitor.add_message().mutable_status_request();
     run({&node}, [&] { return !visitor.answers.empty() && visitor.answers.back().has_status(); });
   }
-  // Connects to node 1 with `certificate`, and claims to be the node `claimed_node`. Returns "" if
-  // node 1 accepts the connection, and otherwise the reason. The reason is taken from node 1's log,
-  // because a node does not tell it to the other side.
+  // Tries to connect to node 1 as `claimed_node`, using `certificate`. Returns why node 1 refused,
+  // or "" if it accepted.
   std::string refusal(const std::string& certificate, uint64_t claimed_node) {
     TestNode node(loop_, 1, {"good/node1"});
     Visitor visitor(loop_, certificate, claimed_node);
@@ -324,14 +323,14 @@ TEST_F(TransportTest, AFalseReportDoesNotSeparateHonestNodes) {
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
 }
 
-// Node 4 is a new member, but node 1 knows this only from its peers, and not yet from its own log.
-// Node 1 must let node 4 connect, even if one peer reports a false identity for node 4.
+// A peer that lies about a new member must not be able to keep that member from connecting.
 TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
   // Each node's data directory has a unique id, by which other nodes recognise the node. Node 1 has
   // to learn node 4's id from two peers, one honest and one lying. This is what the honest peer
   // reports.
   const std::vector<Member> real = {{.id = NodeId(4), .directory_id = 4, .address = address_of(4)}};
-  // The liar reports a wrong id for node 4, and also invents many more members.
+  // Build a false list of members for a dishonest peer to send. Node 4 gets the wrong directory id,
+  // and nodes 5 to 199 do not exist at all.
   std::vector<Member> invented;
   for (uint64_t id = 4; id < 200; ++id) {
     invented.push_back({.id = NodeId(id), .directory_id = 99, .address = address_of(id)});
@@ -348,8 +347,8 @@ TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
     Visitor newcomer(loop_, "", 4);
     run({&one}, [&] { return !newcomer.answers.empty(); });
     EXPECT_EQ(newcomer.answers[0].hello_reply().refusal(), net::REFUSAL_NONE);
-    // Node 1's status must list only the two peers that it had before. Other nodes have told it
-    // that node 4 is a member, but its own log does not say so yet.
+    // Node 1's status must still list only two peers. Node 4 does not count until node 1's own log
+    // says that it is a member.
     net::Status status;
     one.transport().add_status(status);
     EXPECT_EQ(status.peers_size(), 2);
@@ -408,9 +407,8 @@ TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   one.transport().tell_progress(70);
   run({&one, &two}, [&] { return two.file().peer_batch(1).number == 70; });
-  // Node 1 has told node 2 about 70 writes (batches) to its log, but has never saved this count. So
-  // after the restart its count is 0, just as if someone had restored an old copy of its data
-  // directory.
+  // Simulate restoring node 1 from an old backup: it has reported 70 log writes to node 2, but
+  // restarts with none.
   one.restart();
   EXPECT_EQ(one.file().batch(), 0u);
   run({&one, &two}, [&] { return one.peer().connected(); });

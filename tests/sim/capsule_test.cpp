@@ -123,8 +123,9 @@ TEST(Capsule, HasDivergedWhenTheRunWasAnotherOneBeforeTheFirstFault) {
   EXPECT_EQ(replay(capsule, run_of(capsule)), ReplayOutcome::kDiverged);
 }
 
-// Returns a copy of the saved run `capsule` with wrong hashes from event number `event` on. A
-// replay will then seem to differ from the saved run at exactly this event.
+// A saved run (capsule) has a hash for each event, to detect where a replay differs. This function
+// returns a copy with wrong hashes from `event` on. Tests use it to fake a difference at that
+// event.
 Capsule parted_at(Capsule capsule, uint64_t event) {
   for (uint64_t i = event - 1; i < static_cast<uint64_t>(capsule.events()); ++i) {
     std::string& line = *capsule.mutable_marks(static_cast<int>(i / 64));

@@ -106,9 +106,8 @@ class ForeignSystem : public testing::Test {
     result_ = run(spec_);
     return result_.violation ? result_.violation->clause : to_string(result_.verdict);
   }
-  // Tests use this to see whether the simulator notices a buggy node. It runs a cluster of fake
-  // nodes, and applies `mistake` to node 3. It returns the description of the broken rule, or the
-  // run's verdict (such as "ok") if no rule was broken.
+  // Tests whether the simulator catches a bug, by planting `mistake` in one fake node. Returns the
+  // name of the broken rule, or a verdict such as "ok" if nothing was caught.
   std::string verdict_of_mistake(const Puppet::Act& mistake) {
     return verdict([=](Puppet& node) {
       // All nodes report n1 as the leader of term 2.
@@ -178,8 +177,9 @@ TEST_F(ForeignSystem, ASystemCanBringItsOwnRules) {
 }
 
 TEST_F(ForeignSystem, ClientsRepeatAnIncrementOnlyIfItWasNotApplied) {
-  // The nodes execute every request successfully. But for 100 ms, they answer with `claim`, such as
-  // "not applied", instead of "done".
+  // The fake nodes execute every request, and normally answer "done". From 500 to 600 ms into the
+  // run, they give the answer `claim` instead. This lets us test how clients react to a wrong
+  // answer.
   const auto claims = [](SystemAnswer::Result claim) {
     return [claim](Puppet& node) {
       node.result = node.act_count == 5 ? claim : SystemAnswer::Result::kDone;
@@ -205,8 +205,7 @@ TEST_F(ForeignSystem, NodesMustServeWhenTheFaultsAreOver) {
 // After the faults, the nodes must serve clients again within a deadline. If the leader still has a
 // backlog of requests, the simulator must extend the deadline, but only once.
 TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
-  // Makes a fake node act as if it were busy with old requests: it serves no clients until the time
-  // `end`, in units of 100 ms.
+  // Makes a fake node too busy to serve clients until the time `end`, in units of 100 ms.
   const auto is_busy_until = [](int end) {
     return [end](Puppet& node) {
       const bool is_busy = node.act_count > 10 && node.act_count < end;
@@ -218,17 +217,17 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
       status.last_index = status.durable_index = status.commit_index + (is_busy ? 1 : 0);
     };
   };
-  // Nodes that are busy with old requests for 13 s (130 * 100 ms) must pass, because the simulator
-  // extends their deadline for serving clients from 10 s to about 18 s.
+  // A backlog that lasts until 13 s (130 * 100 ms) must pass. The usual deadline is 10 s, but busy
+  // nodes get extra time.
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
-  // A backlog that lasts 25 s (250 steps of 100 ms) is a failure, because the simulator extends its
-  // deadline only once, to about 18 s.
+  // Now the nodes serve no clients for 25 s (250 * 100 ms). Even the extended deadline has passed
+  // by then. The simulator must report this, and not extend the deadline again.
   EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
 }
 
-// Once the faults are over, the nodes have a limited time to start serving clients again. The
-// simulator must give them more time while followers are still catching up with the leader's log,
-// even if nothing is being committed.
+// After a fault, followers may need a long time to copy the leader's log. Meanwhile nothing is
+// committed, so the cluster looks stuck. The simulator must see that the followers are making
+// progress, and keep waiting.
 TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   const auto leader_begins_with = [](uint64_t old_count) {
     return [old_count](Puppet& node) {
@@ -242,7 +241,8 @@ TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
       if (!is_busy) status.commit_index = status.applied_index = stored;
     };
   };
-  // Copying the leader's existing entries to followers counts as progress.
+  // The leader begins with 250 entries that the followers lack. While they copy these entries, the
+  // simulator must not report the cluster as stuck.
   EXPECT_EQ(verdict(leader_begins_with(250)), "ok");
   // Here the nodes only append new entries, and serve no clients. The simulator must not count this
   // as progress, because clients' retries can add entries forever, even in a stuck cluster.

@@ -28,9 +28,8 @@ class LogWitnessTest : public ::testing::Test {
     if (get) operation.set_get(true);
     return operation;
   }
-  // Tells the checker under test that the operation `id` was committed as a log entry that contains
-  // `command`. `key` is the idempotency key: a second call with the same key imitates a retry,
-  // which must not be executed again.
+  // Pretends that a client sent `command` as its operation `id`, and that the cluster committed it.
+  // A later call with the same `key` counts as a retry, so its command is not executed again.
   void commit(const OperationId& id, const std::string& command, uint64_t key) {
     const std::string bytes = workload_.request(id, operation(command));
     workload_.on_commit({++last_index_, Term(1), LogTime(1), EntryType::kCommand,
@@ -44,8 +43,8 @@ class LogWitnessTest : public ::testing::Test {
     const bool get = request.find(' ') == std::string::npos;
     workload_.record(id, operation(request, get), ending);
   }
-  // Lets LogWitness check the clients' operations that the test has recorded so far. Returns the
-  // description of the violation that it finds, or an empty string if there is none.
+  // Runs the checker on everything that the test has recorded. Returns "" if all is well, or a
+  // message such as "a command was executed twice".
   std::string broken() {
     RunResult result;
     workload_.judge(nullptr, oracles_, result);
@@ -119,9 +118,8 @@ TEST_F(LogWitnessTest, NoticesAReadOfWhatIsNotCommitted) {
   EXPECT_EQ(broken(), "an answer comes from behind the end of the log");
 }
 
-// LogWitness checks the answers that clients got by executing the committed log again, so it should
-// work for any state machine. These tests try it in simulated clusters with two state machines: a
-// map of strings, and a store of records.
+// LogWitness, which checks clients' answers, should work with any state machine. These tests try it
+// with two: a string map and a record store.
 class OtherStateMachines : public ::testing::TestWithParam<std::string> {};
 INSTANTIATE_TEST_SUITE_P(, OtherStateMachines,
                          ::testing::Values("workload.map=true", "workload.records=true"));

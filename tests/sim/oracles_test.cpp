@@ -68,8 +68,8 @@ class Actor {
     append.entries = std::move(entries);
     return receive(leader, append);
   }
-  // Receives a heartbeat from `leader`. The heartbeat claims that the log of this node has an entry
-  // of term `prev_term` at index `prev`.
+  // Delivers a heartbeat from `leader` to this node. `prev` and `prev_term` are the prevLogIndex
+  // and prevLogTerm of the Raft paper.
   Actor& hears(uint64_t leader, uint64_t term, uint64_t prev, uint64_t prev_term, uint64_t commit) {
     AppendRequest heartbeat;
     heartbeat.term = Term(term);
@@ -133,8 +133,8 @@ class Actor {
     EXPECT_TRUE(raft().votes_lost());
     return *this;
   }
-  // Repairs this node after it has lost its data: node 2, the leader of term 1, sends its whole
-  // log, which has only one entry. Then restarts this node.
+  // This node has lost its data, and waits for a leader to send the log again. This function plays
+  // that leader (node 2, term 1), and sends a log with one entry. Then it restarts the node.
   Actor& is_repaired_and_restarts() {
     AppendRequest append;
     append.term = Term(1);
@@ -223,8 +223,7 @@ class OraclesTest : public ::testing::Test {
   }
   void step(const Actor& actor) { judge_.after_step(actor.host()); }
   void start(const Actor& actor) { judge_.on_start(actor.host()); }
-  // Pretends to the simulator's checks that the node has received `message`. The message is not
-  // really delivered.
+  // Tells the simulator's checks that `actor` has received `message`, without really delivering it.
   void shows(const Actor& actor, uint64_t from, Message message) {
     judge_.on_receive(actor.host(), {endpoint_of(NodeId(from)), endpoint_of(actor.host().id()),
                                      std::move(message)});
@@ -402,8 +401,8 @@ TEST_F(OraclesTest, AVoteFromBeforeTheDiskWasLostStillCountsForTheOldNode) {
   expect_silent();
 }
 
-// The simulator's checks must report a node that begins an election although it is not a member.
-// Here, node 3 is a spare node, which has not joined the group yet.
+// Only members of the group may begin an election. In this test, node 3 begins one before it has
+// joined. The simulator must report this.
 TEST_F(OraclesTest, ANodeWithoutAVoteBeginsAnElection) {
   Params params = calm_params();
   params.set_spares(1);
@@ -421,12 +420,11 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   expect_silent();
 }
 
-// A node that replaces a lost node has the same id, but does not inherit the right to vote. If it
-// begins an election before a log entry has given it this right, the simulator must report a bug.
+// The simulator must report a bug if the replacement for a lost node begins an election before it
+// has been added as a voter.
 TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
-  // The replacement for node 3 does get the log entry that makes it a voter, but we hide this from
-  // the simulator on purpose: step() reports only the final timeout. So the node seems to begin an
-  // election without the right to vote.
+  // Replace node 3 by a new node, which becomes a voter and begins an election. The simulator is
+  // shown only the election. So it must complain that the node is not a voter.
   step(Actor(3).is_replaced().times_out());
   expect_fires("members", "a node without a vote begins an election");
 }
@@ -480,8 +478,9 @@ TEST_F(OraclesTest, ALeaderReplacesAnEntry) {
   step(first.leads(3));
   step(first.appends_one());
   expect_silent();
-  // Fake a leader that overwrites its own log: a fresh node with the same id becomes the leader of
-  // the same term. The simulator takes the two for one node.
+  // A real leader never overwrites its log, so we have to fake this bug. We create a second copy of
+  // node 1 with a different log, and elect it in the same term. To the simulator, node 1's log
+  // seems to have changed.
   step(Actor(1).leads(3));
   expect_fires("leader append-only", "a leader replaced an entry of its log");
 }
@@ -512,8 +511,8 @@ TEST_F(OraclesTest, TheSameEntryCommittedByAllIsFine) {
 }
 
 TEST_F(OraclesTest, CommittedBeyondTheLog) {
-  // The simulator must report a node that commits an entry that it does not have. To fake this, the
-  // node receives an entry and then commits it, but we show the simulator only the commit.
+  // The simulator must report a node that commits past the end of its log. To fake this, we never
+  // tell the simulator that the node has received entry 1.
   quorum_media(1, {entry(1, 1)});
   step(Actor(1).takes(2, 1, {entry(1, 1)}).hears(2, 1, 1, 1, 1));
   expect_fires("state machine safety", "committed beyond the log");
@@ -727,7 +726,7 @@ TEST_F(OraclesTest, ACopyOfTheDiskFromBeforeAVoteForgetsIt) {
   expect_fires("durability", "a restart forgot the term or the vote");
 }
 
-// ---- repair: a node with a damaged disk neither votes nor acknowledges entries
+// ---- a node with a damaged disk must not vote or acknowledge entries until it is repaired
 
 TEST_F(OraclesTest, ADamagedNodeVotes) {
   Actor actor(1);
@@ -794,9 +793,9 @@ TEST_F(OraclesTest, AVoteAgainstALeaderThatWasHeardLately) {
   Actor follower(1);
   hears(follower, 2, 1);
   expect_silent();
-  // A follower that has just heard from its leader must refuse to vote. To fake a follower that
-  // votes anyway, we use a second node with the id 1, which knows of no leader. The simulator takes
-  // both for the same node.
+  // Node 1 has just heard from its leader, so it must refuse to vote. We create a second copy of
+  // node 1 that missed the heartbeat and does vote. The simulator cannot tell the copies apart, and
+  // must report the vote.
   step(Actor(1).votes_for(3, 2));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -805,8 +804,7 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   Actor follower(1);
   hears(follower.waits(150), 2, 1);
   expect_silent();
-  // A follower that has just heard from its leader must refuse pre-votes. To fake a follower that
-  // breaks this rule, create a second object for node 1, and let it grant the pre-vote.
+  // The follower has just heard from its leader, so granting this pre-vote request would be a bug.
   VoteRequest request;
   request.term = Term(2);
   request.pre_vote = true;
@@ -866,7 +864,8 @@ TEST_F(OraclesTest, AVoteAfterALongSilenceIsFine) {
   EXPECT_EQ(follower.raft().hard_state().voted_for, NodeId(3));
 }
 
-// A follower may vote for another node at once if it learns that its leader has crashed.
+// A follower that learns that its leader has crashed may vote for another node without waiting for
+// the election timeout.
 TEST_F(OraclesTest, AVoteAfterAHintIsFineUntilTheLeaderIsHeardAgain) {
   Actor follower(1);
   hears(follower, 2, 1);
@@ -875,9 +874,8 @@ TEST_F(OraclesTest, AVoteAfterAHintIsFineUntilTheLeaderIsHeardAgain) {
   judge_.on_gone(follower.host(), NodeId(2));
   step(Actor(1).votes_for(3, 2));
   expect_silent();
-  // A follower must not vote just after a heartbeat, unless it has since learned that the leader
-  // crashed. Here, another heartbeat arrives after the supposed crash and shows that the leader is
-  // alive. So voting is forbidden again.
+  // This time, the leader sends another heartbeat after it was reported as crashed. So the leader
+  // is alive, and the follower must not vote.
   Actor other(2);
   hears(other, 1, 1);
   judge_.on_gone(other.host(), NodeId(1));
@@ -923,8 +921,8 @@ TEST_F(OraclesTest, AnElectionForATransferThatNobodyAskedFor) {
 TEST_F(OraclesTest, ALeaderThatStepsDownForNoReason) {
   step(Actor(1).leads(3));
   expect_silent();
-  // A leader must not step down for no reason. To fake this bug, create a second object for node 1,
-  // and let it begin an election. To the simulator, the leader seems to have become a candidate.
+  // The simulator has just seen node 1 as the leader. Now show it node 1 as a candidate, as if the
+  // leader had stepped down for no reason.
   step(Actor(1).campaigns(3));
   expect_fires("leadership", "a leader steps down although a quorum answers it");
 }
@@ -941,9 +939,8 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
   step(Actor(1).leads(3));
   expect_silent();
-  // Fake a leader that fails to step down although nobody answers it. A second node with the id 1
-  // becomes the leader one second later. The simulator identifies nodes by their id, so it believes
-  // that node 1 has led the whole time.
+  // Make it look as if node 1 had stayed leader for 1000 ms without any answers. The original node
+  // would have stepped down, so a new Actor(1) plays its part.
   step(Actor(1).waits(1000).leads(3).idles());
   expect_fires("leadership", "a leader leads on although no quorum answers it");
 }
@@ -986,7 +983,7 @@ TEST_F(OraclesTest, ALeaderTakesAWriteAlthoughTheDisksOfAQuorumAreFull) {
   expect_fires("leadership", "a leader takes writes that no quorum has room for");
 }
 
-// ---- log time: the timestamps in log entries advance as fast as the leader's clock
+// ---- tests that the simulator reports log timestamps that advance too fast or too slowly
 
 TEST_F(OraclesTest, LogTimeRunsAhead) {
   step(Actor(1).takes(2, 1, {entry(1, 1, 0)}));

@@ -170,9 +170,9 @@ Params any_params() {
   const auto takes = [] { return *rc::gen::arbitrary<bool>(); };
   if (takes()) {
     *params.mutable_raft() = drawn.raft();
-    // The random network, disk and workload settings were chosen to suit the random election
-    // timeout, and may not suit the default one. So use them only together with the random Raft
-    // settings.
+    // The network, disk and workload settings in `drawn` were chosen to fit its election timeout.
+    // They might not work with the default timeout. So we copy them only if we have also copied the
+    // Raft settings.
     if (takes()) *params.mutable_network() = drawn.network();
     if (takes()) *params.mutable_disk() = drawn.disk();
     if (takes()) *params.mutable_workload() = drawn.workload();
@@ -317,12 +317,11 @@ TEST(RandomPlan, SaysAllThatAPlanCanSay) {
        {Fault::descriptor(), Trigger::descriptor(), Target::descriptor(), Params::descriptor()}) {
     for (int i = 0; i < message->field_count(); ++i) {
       const std::string name = message->field(i)->full_name();
-      // The random scenarios must set every field at least once. These fields are left out on
-      // purpose:
-      // - `id`, because faults are numbered automatically.
-      // - `event_count_max`, because a low limit on events would make every run look like a hang.
-      // - `faults`, because it would add more faults to those that the scenario lists.
-      // - `groups`, because it supports only some kinds of faults. groups_test.cpp covers it.
+      // Skip the fields that the random scenarios leave unset on purpose:
+      // - `id` is assigned automatically.
+      // - `event_count_max` could stop a healthy run early, which would look like a hang.
+      // - `faults` would add random faults to the listed ones.
+      // - `groups` does not work with all kinds of faults, and is tested in groups_test.cpp.
       if (name == "tally.sim.Fault.id" || name == "tally.sim.Params.event_count_max" ||
           name == "tally.sim.Params.faults" || name == "tally.sim.Params.groups") {
         continue;

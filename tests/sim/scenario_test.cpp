@@ -108,14 +108,14 @@ std::string test_name(const ::testing::TestParamInfo<std::string>& file) {
 
 INSTANTIATE_TEST_SUITE_P(Files, ScenarioFile, ValuesIn(scenario_names()), test_name);
 
-// Each scenario file must be useful in at least one of three ways:
-// - It finds a bug that we insert on purpose. `./dev bugs --stories` checks this.
-// - It causes a kind of event that no other scenario causes.
-// - It shows what goes wrong if one of Tally's assumptions does not hold.
+// We don't want to keep useless scenario files. So each one must do at least one of these things:
+// - Catch a bug that we insert on purpose (`./dev bugs --stories` checks this).
+// - Cause a kind of event that no other scenario causes.
+// - Show what goes wrong when one of Tally's assumptions is false.
 TEST(Scenarios, EachEarnsItsPlace) {
   if (kSanitized) GTEST_SKIP() << "runs what ScenarioFile runs; release sees what it is about";
   std::vector<std::vector<uint64_t>> notes;
-  // For each kind of event that a node can report: the number of scenarios in which it occurs.
+  // lit[i] is the number of scenarios in which some node reports an event of kind i.
   std::vector<uint64_t> lit(kNoteCount, 0);
   for (const std::string& name : scenario_names()) {
     const Scenario scenario = load(name);
@@ -506,8 +506,9 @@ TEST(ScenarioText, AFaultsMistakeIsToldAtItsField) {
             "f:3:44: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 }\nby_ms: 3 }"), "f:4:1: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 } times: 3 }"), "f:3:41: ");
-  // A missing field has no line and column, so the error must point to the block that should
-  // contain it. Below, `appended { }` lacks its index, and then a fault lacks its trigger.
+  // An error message normally gives the line and column of the bad field. A missing field has no
+  // position, so the message must give that of the enclosing block, such as the empty `appended {
+  // }`.
   EXPECT_EQ(place(start + "target { node: 1 } trigger { when { appended { } } } }"), "f:3:37: ");
   EXPECT_EQ(place(start + "target { node: 1 } }"), "f:2:1: ");
 }
@@ -661,7 +662,7 @@ TEST(Expectations, AnotherViolationThanTheExpectedStands) {
   EXPECT_EQ(result.violation->oracle, "hang");
 }
 
-// ---- saving the parameters and faults of a random run in a scenario file
+// ---- tests for saving a random run as a scenario file
 
 TEST(SpelledOut, RepeatsTheRunWithoutDrawingIt) {
   for (uint64_t seed = 1; seed <= effort(5); ++seed) {

@@ -52,7 +52,8 @@ using testing::IsEmpty;
 
 // ---- the same tests for the simulated disk and the real disk
 
-// A simulated or real disk, together with everything that it needs to run.
+// The tests below must pass on both the simulated disk and the real disk. This interface hides
+// which of the two they are using.
 class World {
  public:
   virtual ~World() = default;
@@ -112,7 +113,8 @@ class HeldWorld final : public World {
     std::string error;
     disk_ = PosixDisk::open(loop_, directory_.path() + "/data", error);
     CHECK(disk_ != nullptr, "{}", error);
-    // Leave short syncs to the event loop's thread, which is faster than using a worker thread.
+    // Normally, the disk passes every sync to a worker thread, which takes extra time. After this
+    // call, it holds back short syncs. run() then performs them itself.
     disk_->hold_syncs();
   }
   Disk& disk() override { return *disk_; }
@@ -387,9 +389,8 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   writeback_error = 0;
 }
 
-// PosixDisk may let the event loop's thread run a sync, but the loop is blocked meanwhile. So it
-// must allow this only if the sync is likely to be short: little data was written, and no other
-// disk call is in progress.
+// A sync on the event loop's thread blocks the loop. So PosixDisk must allow it only for small
+// writes, when the disk is otherwise idle.
 TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
   const TemporaryDirectory directory;
   Loop loop;
@@ -414,7 +415,8 @@ TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
   EXPECT_FALSE(disk->has_held_sync()) << "nobody asked for it";
   finish();
 
-  // Without this call, every sync goes to a worker thread, which is slower.
+  // Repeat the small write and the sync with hold_syncs() turned on. This time, the sync must wait
+  // until we release it.
   disk->hold_syncs();
   write("a", 100);
   disk->sync("a", 1);
@@ -641,8 +643,8 @@ class Caller final : public ConnectionOwner {
   Connection connection_;
 };
 
-// A node must not tell unknown programs the name of its cluster or the id of its data directory.
-// Its peers recognise it by this id, so a program that knows the id could pretend to be the node.
+// A node must not reveal its cluster's name or its data directory's id to strangers, because they
+// could use the id to impersonate the node.
 TEST_F(RealNetwork, StrangersLearnNoNameAndNoId) {
   RealNode a(loop_, 1, members_, 11);
   {

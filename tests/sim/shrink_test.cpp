@@ -18,7 +18,7 @@
 namespace tally::sim {
 namespace {
 
-// ---- shortening a list to the elements that are needed to reproduce a failure
+// ---- tests of reduce_list(), and their helper functions
 
 std::vector<int> numbers(int count) {
   std::vector<int> all(static_cast<size_t>(count));
@@ -66,8 +66,8 @@ TEST(ReduceList, OfNothingTriesNothing) {
 }
 
 RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
-  // This function stands in for the question "does the bug still occur with only these `items`?".
-  // reduce_list() asks it after each removal, and puts the removed items back if the answer is no.
+  // Returns true if `items` still reproduce our imaginary bug. reduce_list() calls this to find out
+  // which items it can remove.
   const auto serves = [&](const std::vector<int>& items) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
@@ -231,8 +231,8 @@ TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
   const std::string text = shrunken_scenario_text(result, "things-fall-up", "seed 9");
   Scenario scenario;
   ASSERT_EQ(parse_scenario(text, "scenario", scenario), "") << text;
-  // The fake simulator has reported a made-up violation, "gravity", which the scenario now lists as
-  // its expected result. make_run_spec() would reject this unknown name, so remove the expectation.
+  // A saved scenario names the violation that it is expected to cause. Here that is "gravity", a
+  // name that this test made up. make_run_spec() rejects unknown names, so clear the field.
   scenario.clear_expect();
   RunSpec read;
   ASSERT_EQ(make_run_spec(scenario, static_cast<uint64_t>(scenario.seed()), {}, read), "");
@@ -337,8 +337,8 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ShrinkHooks hooks;
   hooks.run = [&](const RunSpec& candidate) {
     durations_ms.push_back(candidate.params.duration_ms());
-    // shrink() looks for a shorter run that still fails. Pretend that a shorter run fails for only
-    // one seed in twenty, so that shrink() must try several seeds.
+    // The original run always fails, but a shorter run fails for only one seed in 20. This forces
+    // shrink() to try several seeds.
     const bool original = candidate.params.duration_ms() == spec.params.duration_ms();
     const bool fails = original || candidate.seed % 20 == 0;
     return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
@@ -352,8 +352,8 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   // shrink() may reset the election timeout to its default. A run of 15 election timeouts then
   // lasts `calm_ms` instead of `short_ms`, so the test must allow both lengths.
   const int64_t calm_ms = 15 * calm_params().raft().election_timeout_ms();
-  // shrink() tries the shortest duration first (15 times the election timeout). It finds a failing
-  // run there, so it must not go on to try longer runs.
+  // shrink() tries short runs first, and one of them already fails. So it must not have tried any
+  // longer run.
   for (const int64_t duration_ms : durations_ms) {
     EXPECT_LE(duration_ms, std::max(short_ms, calm_ms));
   }
@@ -383,9 +383,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   };
   const ShrinkResult result = shrink(spec_of(text), "", hooks);
   ASSERT_EQ(result.spec.operations.size(), 2u);
-  // "delete hosts h2@21" deletes version 21 of the record h2, which is the version that the 21st
-  // request wrote. Now that shrink() has removed the first 20 requests, h2 has version 1. So
-  // shrink() must have changed "@21" to "@1".
+  // shrink() has removed the first 20 requests, so it must also have lowered the version number in
+  // the delete from 21 to 1.
   EXPECT_EQ(result.spec.operations[1].request(), "delete hosts h2@1");
 }
 
@@ -437,9 +436,8 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
 // exactly the same, so it may miss the bug by chance. shrink() must then try again with other
 // seeds.
 TEST(Shrink, TriesAgainToListRandomOperations) {
-  // In this fake simulator, the bug disappears when shrink() replaces the random operations with a
-  // fixed list. Only seed 3 (an arbitrary choice) brings it back, so shrink() has to try several
-  // seeds.
+  // Even with a fixed list of operations, the seed still decides the timing of a run. We pretend
+  // that only seed 3 gives the timing that triggers the bug. So shrink() has to try several seeds.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     return spec.operations.empty() || spec.seed == 3 ? pretend(spec) : report("ok", "");
@@ -492,9 +490,9 @@ TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
 }
 
 TEST(Shrink, WarnsIfAHangHasShrunkToARunThatIsOnlyLong) {
-  // To save time, shrink() treats any run with more than 200,000 events as hanging, which can be
-  // wrong. This fake simulator provokes that mistake: the run really hangs only with all three
-  // faults, and otherwise ends after 300,000 events.
+  // To save time, shrink() assumes that a run hangs once it exceeds 200,000 events. In this fake
+  // simulator, the original run really hangs, but a run with fewer faults ends after 300,000
+  // events. So shrink() is fooled, and must warn the user.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const int64_t budget = spec.params.event_count_max();

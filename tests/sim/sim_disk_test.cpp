@@ -166,9 +166,8 @@ TEST_F(SimDiskTest, CrashDrawsAPrefixOfTheWritesForEachSectorAlone) {
       sectors += out[i * 512];
     }
     seen.insert(sectors);
-    // Count how many sectors each of the two writes reached before the crash. `sectors` has one
-    // character per sector: '-' if no write reached it, '1' if only the first did, and '2' if both
-    // did.
+    // Each sector started as '-'. The first write changes it to '1', and the second then changes it
+    // to '2'. Count how many sectors each write reached before the crash.
     const auto first =
         std::count_if(sectors.begin(), sectors.end(), [](char letter) { return letter != '-'; });
     const auto second = std::count(sectors.begin(), sectors.end(), '2');
@@ -280,8 +279,9 @@ TEST_F(SimDiskTest, FreezesExactlyAtThePoint) {
     const bool durable = each.disk.media("a") == data;
     return std::pair(each_heard.done.size(), durable);
   };
-  // freeze_at(n) does a write and a sync, but stops the disk at step n, as a crash would. It
-  // returns how many of the two calls were reported as done, and whether the data is durable.
+  // The disk can crash at four points: before and after the write, and before and after the sync.
+  // For each point, check how many of the two calls were reported as done, and whether the data is
+  // durable.
   EXPECT_EQ(freeze_at(1), std::pair(size_t{0}, false));  // before the write
   EXPECT_EQ(freeze_at(2), std::pair(size_t{0}, false));  // written, but not reported
   EXPECT_EQ(freeze_at(3), std::pair(size_t{1}, false));  // before the sync

@@ -422,13 +422,12 @@ TEST(SimNetworkTest, LinksDrawForThemselves) {
 TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
   Net whole(noisy);
   Net cut(noisy);
-  // Make the first network lose ten messages: take the link down (+1), send the messages, and bring
-  // the link back up (-1).
+  // Lose ten messages by sending them while the link is cut. +1 starts the cut, and -1 ends it.
   cut.network.cut(0, 1, +1);
   cut.send_many(1, 2, 10);
   cut.network.cut(0, 1, -1);
-  // The network `whole` loses ten messages because the connection is reset while they are in
-  // flight.
+  // Lose ten messages in a different way: send them, and then reset the connection while they are
+  // in flight.
   whole.send_many(1, 2, 10);
   whole.network.reset(0, 1);
   // All later messages must arrive at the same times in both networks.

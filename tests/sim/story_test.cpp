@@ -1,6 +1,5 @@
-// Tests Story, which traces a simulated event back to its causes to explain a failed run. An
-// explanation must show every event that led to the failure, and no unrelated events on other
-// nodes.
+// Tests for Story, which explains why a simulated run failed. It must list all events that led to
+// the failure, and omit unrelated events on other nodes.
 #include "sim/world/story.h"
 
 #include <fmt/format.h>

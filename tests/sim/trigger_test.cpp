@@ -72,8 +72,7 @@ TEST(Trigger, WaitsForANote) {
   const std::string elected = all.line_with({"elected leader"});
   const std::string fault = all.line_with({"fault 1: kill the node that triggers the fault"});
   EXPECT_EQ(ms_of(fault), ms_of(elected));
-  // `who` is the node that has become leader, such as "n2". The fault must kill this node, so the
-  // fault's line in the trace must contain "(n2)" in this example.
+  // Get the name of the new leader, such as "n2", and check that the fault has killed this node.
   const std::string who = elected.substr(elected.find('n'), 2);
   EXPECT_NE(fault.find("(" + who + ")"), std::string::npos) << elected << "\n" << fault;
 }

@@ -43,8 +43,8 @@ RunSpec small(const std::string& text, uint64_t seed = 1) {
   return spec;
 }
 
-// Returns the first `count` seeds that generate a run with at least four random faults. Some seeds
-// generate a variation of a hand-written file in scenarios/ instead, and those are skipped.
+// Returns the first `count` seeds whose runs have at least four random faults. Skips seeds whose
+// runs are based on a hand-written scenario.
 std::vector<uint64_t> seeds_with_faults(size_t count) {
   std::vector<uint64_t> seeds;
   for (uint64_t seed = 1; seeds.size() < count; ++seed) {
@@ -167,8 +167,8 @@ TEST(Determinism, OtherLuckChangesElectionTimeouts) {
   for (uint64_t seed = 1; seed <= 10; ++seed) {
     spec.redraw = {VirtualTime(ms(500)), spec.seed + seed};
     const std::string trace = traced(spec);
-    // The seed changes at 500 ms, and the leader crashes at 610 ms. The followers' election
-    // timeouts then come from the new seed, so the time of the next election must vary with it.
+    // Find out when the next leader is elected after the crash. This time must vary between the
+    // runs, because their election timeouts come from different seeds.
     const size_t elected = trace.find("elected leader", trace.find("fault 1: crash"));
     ASSERT_NE(elected, std::string::npos);
     const double at_ms = std::stod(trace.substr(trace.rfind('\n', elected) + 1));
@@ -220,9 +220,9 @@ TEST(Determinism, AFaultThatFindsNothingToDoChangesNoMessage) {
   // link.
   const RunResult idle = run(small("fault { kind: RING trigger { at_ms: 700 } duration_ms: 9 }"));
   EXPECT_EQ(idle.faults_idle, 1u);
-  // The run `idle` has a fault that does nothing, and the run `plain` has no fault, so both must
-  // behave the same. Compare their event counts. Their digests (hashes of all events) would differ,
-  // because even a fault that does nothing is an event.
+  // The fault had no effect, so both runs must behave the same. Their digests still differ, because
+  // a digest includes the fault itself. So compare how many operations succeeded, and what the
+  // nodes reported.
   EXPECT_EQ(plain.ops.ok, idle.ops.ok);
   EXPECT_EQ(plain.notes, idle.notes);
 }
@@ -301,9 +301,9 @@ TEST(Plan, WhatIsCertainStrikesAlone) {
 }
 
 TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
-  // A run tests nothing if none of its faults has an effect. This seed's only faults are two
-  // leadership transfers, and both might do nothing. So the simulator must replace the last one
-  // with a crash.
+  // Every random run needs at least one fault that is sure to have an effect. This seed generates
+  // only two leadership transfers, which can fail. So the simulator must turn the second one into a
+  // crash.
   constexpr uint64_t kSeed = 364697;
   const std::vector<Fault> drawn = draw_plan(kSeed, draw_params(kSeed));
   ASSERT_EQ(drawn.size(), 2u);
@@ -392,12 +392,12 @@ TEST(Hang, IsAViolation) {
   EXPECT_EQ(result.event_count, 1000u);
 }
 
-// Once all faults have ended, the simulator treats a needless change of leader as a bug. But it
-// must allow a leadership transfer that was already under way. This seed produces such a transfer.
+// A leadership transfer that is still in progress when the faults end must be allowed to finish.
+// This seed produces that case.
 TEST(Liveness, ATransferThatIsUnderWayMayFinish) { expect_ok(run(swarm(273041529))); }
 
-// After disk damage, n3 has forgotten its vote, and needs an answer from every other voter to
-// recover. But the voter n2 is gone for good, so n3 waits forever.
+// Disk damage makes node 3 forget whom it voted for. To recover, it must hear from every other
+// voter. But one voter, node 2, never comes back, so node 3 waits forever.
 TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
   const RunResult result = run(small(R"(
       params { nodes: 7 duration_ms: 1100 workload { clients: 0 } steady_ms: 1 }
@@ -409,8 +409,8 @@ TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
               period_ms: 1000 }
       fault { trigger { at_ms: 1000 } duration_ms: 10 kind: OLD_COPY target { role: LEADER } })",
                                      /*seed=*/4));
-  // A node may wait forever for a voter that is gone for good. The simulator once wrongly reported
-  // this as a violation (seed 273075427).
+  // The node cannot recover without the lost voter, so waiting forever is correct. The simulator
+  // once reported this as a violation (seed 273075427).
   EXPECT_FALSE(result.violation) << why(result);
   EXPECT_FALSE(result.liveness_excused);
 }
@@ -420,8 +420,8 @@ TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
   const RunResult result =
       run(small("params { network { latency_us_min: 900000 "
                 "latency_us_max: 1000000 } }"));
-  // At the end of a run, the simulator ends all faults and expects a leader. But the network's
-  // latency is a setting, not a fault, so the network stays too slow for any election to succeed.
+  // The network in this test is too slow for any election to succeed. The simulator must report the
+  // missing leader as a liveness violation.
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
   EXPECT_EQ(result.violation->oracle, "liveness");
   EXPECT_EQ(result.violation->clause, "the healed nodes elect nobody");
@@ -606,9 +606,8 @@ TEST(Faults, AQuorumOfFullDisksUnderALeaderWithRoomRefusesWritesAndServesReads) 
         "params { duration_ms: 5000 disk { segment_bytes: 2048 } workload { clients: 6 "
         "get_percent: 50 redirect_percent: 100 attempt_timeout_ms: 100 operation_timeout_ms: 200 } "
         "} " +
-        // A follower can free disk space by deleting old files, or use space that is left inside
-        // its log files. So fill the disks four times, 100 ms apart, to make sure that the
-        // followers really run out of space.
+        // Fill the followers' disks four times, 100 ms apart. Once may not be enough, because a
+        // follower can free space by deleting old files.
         fault("kind: DISK_FULL target { role: FOLLOWER } target { role: RANDOM_FOLLOWER pick: 1 } "
               "duration_ms: 3000 times: 4 every_ms: 100",
               "at_ms: " + std::to_string(at_ms))));
@@ -687,7 +686,8 @@ TEST(Damage, ACandidateThatLosesItsDiskBeforeAnybodyHearsOfItMayVoteAgain) {
       traced(small("params { duration_ms: 3000 } " + fault("kind: TRANSFER target { node: 3 }") +
                    // n3's vote requests are lost, so no other node learns of term 2.
                    fault("kind: ONE_WAY target { node: 3 } duration_ms: 60", sent) +
-                   // n3 loses its disk and forgets its vote. The leader of term 1 restores its log.
+                   // Wipe n3's disk, so that n3 forgets its vote. The current leader then restores
+                   // n3's log.
                    fault("kind: WIPE target { node: 3 } duration_ms: 100", sent + " after_ms: 20") +
                    // Transfer leadership to n2. This makes n2 start an election for term 2, in
                    // which n3 votes for n2.
@@ -892,10 +892,11 @@ TEST(Cuts, AFlappingLinkComesAndGoes) {
   expect_ok(run(spec));
   const RunResult steady =
       run(small(fault("kind: PARTITION target { node: 3 } duration_ms: 950", "at_ms: 500")));
-  // Even without faults, one node times out, to begin the first election. In the run `steady`, n3
-  // is cut off for 950 ms, so it must time out as well.
+  // Expect more than one timeout: one starts the first election, and n3 also times out because it
+  // is cut off for 950 ms.
   EXPECT_GT(seen(steady, NoteKind::election_timeout), 1u);
-  // The flapping links are down for only 100 ms at a time, so n3 never times out.
+  // The only timeout is the one that starts the first election. Outages of 100 ms are too short to
+  // cause another.
   EXPECT_EQ(seen(run(spec), NoteKind::election_timeout), 1u);
   EXPECT_GT(seen(run(spec), NoteKind::probing), 0u);
 }
@@ -918,9 +919,8 @@ TEST(Cuts, OverlappingOnesEndOneByOne) {
 TEST(LocalReads, EveryNodeAnswersFromItsOwnState) {
   const RunResult result = run(small("params { workload { local_read_ms: 10 } }"));
   expect_ok(result);
-  // Besides the ordinary clients, which use the network, the simulator runs one client inside each
-  // node to read from that node. These local clients are numbered after the ordinary ones. Count
-  // how many reads each local client has made.
+  // Each node has a local client that reads directly from it. In the history, local clients have
+  // higher numbers than all other clients. Count the reads of each local client.
   std::map<uint64_t, size_t> reads;
   for (const Operation& operation : result.history) {
     if (client_of_lane(operation.client) > calm_params().workload().clients()) {

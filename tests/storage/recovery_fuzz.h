@@ -131,8 +131,8 @@ class RecoveryFuzz final : private StorageClient {
                            : snapshot_name(LogIndex(choice / 2));
   }
 
-  // Carries out one step that the input describes. Most steps damage a file, and some steps start
-  // the node instead.
+  // Performs one action chosen by the fuzzer's input: usually it damages a file, but sometimes it
+  // starts the node.
   void damage(FuzzInput& input) {
     world_.disk.set_client(nullptr);
     const uint8_t kind = input.byte() % 9;

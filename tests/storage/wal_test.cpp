@@ -147,8 +147,8 @@ std::string random_data(uint64_t seed, uint64_t key, size_t bytes_max) {
   return data;
 }
 
-// Returns a random, valid write for a log whose current content is `state`. The write may contain a
-// new term and vote, and its entries may replace the newest entries of `state`.
+// Returns a random write that is valid for the log in `state`. It may change the term and vote,
+// append entries, or overwrite the newest entries.
 StorageWrite random_write(uint64_t seed, uint64_t key, const State& state, size_t data_bytes_max) {
   StorageWrite write;
   const uint64_t kind = draw(seed, 10, key) % 8;
@@ -368,8 +368,8 @@ class CrashRun {
     torn += recovered.torn_bytes > 0;
     ASSERT_TRUE(allowed(state_of(recovered))) << recovered.message;
     kept += in_flight.has_value() && state_of(recovered) != acknowledged;
-    // The node may now rely on everything that it has recovered, so the next recovery must not lose
-    // any of it.
+    // Recovery may have kept a write that was never acknowledged. The node may now rely on that
+    // write. So from now on, losing it counts as an error.
     acknowledged = state_of(recovered);
   }
 
@@ -390,9 +390,8 @@ class CrashRun {
     for (const Entry& each : in_flight->entries) bytes += record_bytes(each.data.size());
     const uint64_t segment_bytes =
         config_.segment_bytes - kSegmentRecordBytes - segment_reserve_bytes(config_.segment_bytes);
-    // The log splits a large write into parts, and syncs them one after the other. A crash can then
-    // leave just the first entries on disk. A write that needs only one sync must survive
-    // completely or not at all.
+    // A small write is atomic: a crash keeps all of its entries or none. A large write needs
+    // several syncs, so a crash may keep only the first entries.
     const bool atomic = bytes <= std::min(config_.batch_bytes_max, segment_bytes);
     for (size_t i = atomic ? in_flight->entries.size() : 0; i <= in_flight->entries.size(); ++i) {
       State state = acknowledged;
@@ -412,9 +411,8 @@ WalConfig random_config(uint64_t seed) {
   return {1024 + 512 * (draw(seed, 30) % 6), 256 + 256 * (draw(seed, 31) % 8)};
 }
 
-// Tests a crash just before and just after every disk call. The test repeats the same random writes
-// once for each of these points. After the crash, the node recovers and continues, and then crashes
-// three more times at random points.
+// The log must survive a crash at any moment. So run the same writes again and again, and crash one
+// step later each time. After each recovery, keep writing and crash three more times at random.
 TEST(WalCrash, EveryDiskPoint) {
   uint64_t torn = 0;
   uint64_t kept = 0;
@@ -468,8 +466,8 @@ TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   EXPECT_GE(*prepared(), 2 * node.wal->end().offset);
   EXPECT_LT(*prepared(), 2 * node.wal->end().offset + kChunkBytes);
 
-  // After a power loss, the log starts over with filling the next segment file with zeros. It must
-  // still do so gradually, and finish before the current file is full.
+  // Restart the node, and check that the next file is again prepared in small steps and is ready
+  // before the current file is full.
   ASSERT_EQ(node.restart().entries.size(), index);
   ASSERT_TRUE(write());
   EXPECT_EQ(prepared(), kChunkBytes) << "not at once, either, when it begins anew";
@@ -497,8 +495,8 @@ TEST(WalCrash, LongLife) {
 
 // ---- Damage ----
 
-// An undamaged log of three segments. The last segment has free space after its last batch. Each
-// test damages this log in its own way.
+// Each test starts with an intact log and then damages it. The log consists of three segment files,
+// and the third still has free space at its end.
 struct WalDamage : testing::Test {
   void SetUp() override {
     node.start();
@@ -515,7 +513,8 @@ struct WalDamage : testing::Test {
     ends.clear();
     SetUp();
   }
-  // Returns the file offsets at which the batches of log segment number `segment` end.
+  // A segment file contains several batches, one for each write. This function returns the end
+  // offset of every batch in the given file.
   std::vector<uint64_t> ends_in(uint64_t segment) const {
     std::vector<uint64_t> result;
     for (const LogPosition& end : ends) {
@@ -587,9 +586,8 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
       << message_with(2, 1);
 }
 
-// A file has the name of a log segment, but contains garbage. It may once have been a real segment
-// that held the node's latest vote. So recovery must report that the log is damaged and that the
-// vote is lost.
+// Recovery must not ignore a garbage file that is named like a log segment. It could be a destroyed
+// part of the log that held the latest vote.
 TEST_F(WalDamage, AStrayFileIsNamed) {
   const std::string stray = "wal-00000000000000ff";
   node.world.poke_new(stray, std::string(1024, 'x'));
@@ -619,9 +617,8 @@ TEST_F(WalDamage, AFileWithANumberThatNoLogReachesIsIgnored) {
 
 // ---- An undamaged, but outdated data directory
 
-// A log that has lost its newest files, or was restored from an old backup, looks like a valid,
-// shorter log. So the caller passes `known_batch`, which says how far the log once reached. If the
-// log now ends earlier, recovery must report damage.
+// A log restored from an old backup looks valid, but is too short. Recovery must report damage if
+// the log ends before a batch that is known to have been written.
 TEST_F(WalDamage, ALogThatEndsBeforeAKnownBatchIsDamaged) {
   const uint64_t known = node.wal->durable_batch();
   EXPECT_EQ(known, kEntryCount);
@@ -1025,8 +1022,8 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
     append_batch_record(header, forged);
   }
   ASSERT_TRUE(node.write({entry(2, 1, forged)}));
-  // Corrupt the last write, as if a crash had interrupted it. Recovery must simply drop this write.
-  // If it believed the fake headers inside, it would report a damaged log instead.
+  // Corrupt the last write, as a crash would. Recovery must just drop it, and not mistake the
+  // forged headers in its data for later writes.
   node.world.flip(segment_name(1), batch + 200, 1);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
@@ -1165,9 +1162,8 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
-  // Overwrite the new snapshot file with the old one, bypassing the snapshot store. The last
-  // argument is an id for this write. No snapshot uses this id, so the store ignores the disk's
-  // report that the write is done.
+  // Overwrite the new snapshot file with the old one, directly on the disk. The last argument is a
+  // dummy token that the snapshot store ignores.
   node.world.disk.write(snapshot_name(LogIndex(4)), 0, std::as_bytes(std::span(old_file)),
                         SnapshotStore::kFirstToken);
   node.world.run();
@@ -1283,7 +1279,8 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                  .log_time_ns = 0,
                  .payload = "old"},
                 old);
-  // Secretly overwrite a piece of the snapshot with old data.
+  // Simulate a faulty disk: overwrite one piece of the snapshot file with old data. The snapshot
+  // store must detect this.
   node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)),
                         // An id for this write that no snapshot in this test uses, so that the
                         // snapshot store does not mistake the write for one of its own.
@@ -1324,7 +1321,8 @@ TEST(WalSnapshot, CallsOfDroppedOnesCompleteInAnyOrder) {
   node.world.disk.set_latency({Duration(10), Duration(10), Duration(10), Duration(10)});
   node.wal->finish_snapshot();
   const std::string name = snapshot_name(LogIndex(2));
-  // A finished snapshot file is renamed, and then read back as a check. Wait for the rename.
+  // Wait until the snapshot file has its final name. Next, the store will read the file back to
+  // verify it.
   while (!node.world.disk.size(name)) ASSERT_TRUE(node.world.step());
   // Make the read so slow that it is still running while the later snapshots are written.
   node.world.disk.set_slowdown(1000);
@@ -1440,8 +1438,8 @@ TEST(WalFailure, AnyFailedCallStopsTheLog) {
 TEST(WalFailure, AFailedSyncInTheBackgroundStopsTheLog) {
   Node spare(1);
   spare.start();
-  // Write a large entry. This fills the current log file far enough that the log starts to prepare
-  // and sync the next file in the background.
+  // Write an entry that is large enough to make the log start preparing its next file in the
+  // background.
   ASSERT_TRUE(spare.write({std::nullopt, {entry(1, 1, std::string(500, 'a'))}}, false));
   spare.world.disk.fail_next_sync(true);
   spare.world.run();
@@ -1575,7 +1573,7 @@ TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   EXPECT_EQ(node.world.disk.used_bytes(), used) << "what the next segment had taken is given back";
   EXPECT_EQ(node.wal->room_needed_bytes(), node.config.segment_bytes);
   const uint64_t held = index;
-  // Keep writing until a write needs the next segment file and has to wait.
+  // Write until the log blocks because the disk has no room for its next file.
   while (node.write(next())) {
   }
   ASSERT_TRUE(node.write_snapshot(mark(held), {std::string(500, 's')}));
@@ -1689,9 +1687,8 @@ TEST(WalRefusal, OddNamesAreNotSegments) {
 
 // ---- The format ----
 
-// Returns the bytes of a code block in storage/README.md. Each line of the block contains an
-// offset, the bytes in hexadecimal, and a comment. `block` is the word after the ``` at the
-// beginning of the block.
+// storage/README.md shows example files as hex dumps, each in a labelled code block. This function
+// finds the block with the label `block`, and returns its bytes.
 std::string readme_example(const std::string& block) {
   std::ifstream readme("storage/README.md");
   EXPECT_TRUE(readme.is_open()) << "tests run at the top of the tree";

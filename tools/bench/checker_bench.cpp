@@ -176,7 +176,8 @@ History make_history(const Family& family, size_t op_count, uint64_t seed) {
     lane.free_at = ret + 1;
     if (op.kind == Operation::Kind::kAdd && random.per_mille(family.ambiguous_per_mille)) {
       op.status = Operation::Status::kUnknown;
-      // After an unknown outcome, the client stops, and a new client takes its place.
+      // Continue under a new client id. The old client's increment may still be running, and a
+      // client may run only one operation at a time.
       lane.client = next_client++;
       lane.sequence = 1;
       // Such an increment is sometimes applied much later.
@@ -275,8 +276,8 @@ struct BenchOptions {
   uint64_t budget = 1'000'000;
   // Run only the benchmarks that have this many clients. The value 0 turns this filter off.
   int64_t client_count = 0;
-  // Measure only histories with this rate of unknown outcomes, per 1000 increments. The value -1
-  // selects all histories.
+  // Run only the benchmarks in which this many out of 1000 increments have an unknown outcome. The
+  // value -1 turns this filter off.
   int64_t per_mille = -1;
   int64_t name_count = 1;
   std::string only;  // only families whose names begin with this text
@@ -298,8 +299,8 @@ void print_line(const Family& family, size_t op_count, const Measured& measured)
 constexpr int64_t kClientCounts[] = {5, 20, 100};
 constexpr int64_t kPerMilles[] = {0, 10, 50};
 
-// Returns the kinds of histories that the benchmark generates. They differ mainly in the sizes of
-// their increments. If `broken` is true, each history applies one increment twice.
+// Returns the workloads to benchmark, such as "increments of 1 to 10". If `broken` is true, each
+// workload deliberately applies one increment twice.
 std::vector<Family> kinds(bool broken) {
   const std::vector<int64_t> chain = {1, 10, 100};
   std::vector<Family> families = {
@@ -379,7 +380,7 @@ void print_table(const BenchOptions& options, bool broken) {
   std::string rule = "|---|";
   for (int64_t client_count : kClientCounts) {
     for (int64_t per_mille : kPerMilles) {
-      // The percentage is the share of increments with an unknown outcome.
+      // A column heading such as "20 clients, 5%" means that 5% of the increments get no answer.
       head += fmt::format(" {} clients, {}% |", client_count, per_mille / 10);
       rule += "---:|";
     }

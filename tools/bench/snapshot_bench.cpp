@@ -133,9 +133,8 @@ class SnapshotFile {
   std::thread worker_;
 };
 
-// The result of one measurement, in which increments are applied in a loop: the duration of the
-// loop, and the longest pause between two increments. The pause is in microseconds, and is measured
-// both in wall time and in CPU time.
+// The result of one benchmark run: how long it took, and the longest pause between two increments
+// (in microseconds of wall time and CPU time).
 struct Gaps {
   int64_t turn_ns = 0;
   double wall_longest = 0;
@@ -222,14 +221,15 @@ class Bench {
   SessionId session_;
 };
 
-// Takes one snapshot after the other. Each call of step() does a small part of the work.
+// Keeps a snapshot in progress throughout a measurement, so that we can see how much snapshots
+// delay increments.
 class Snapshots {
  public:
   Snapshots(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
       : state_(state), file_(file), piece_bytes_(piece_bytes) {}
 
-  // Does a small part of the work on a snapshot. Pass false for `time` when the benchmark's time is
-  // up. The function then starts no new snapshot, and returns true once the last one is written.
+  // Writes the next small part of a snapshot. Returns true if the benchmark can stop: no time is
+  // left (`time` is false), and the last snapshot is complete.
   bool step(bool time) {
     if (!file_.idle()) return false;
     if (!reader_) {

@@ -34,8 +34,8 @@ std::string address_of(raft_id id);
 
 void put_entries(std::span<const raft_entry> entries, std::string& out);
 std::vector<OwnedEntry> read_entries(PackedReader& reader);
-// Returns the entries as an array for the library, or null if there are none. The data of all
-// entries shares one block of memory, which the library calls a batch.
+// Copies `entries` into an array in libraft's format. All their data goes into one memory block (a
+// "batch"). Returns null if `entries` is empty.
 raft_entry* make_batch(const std::vector<OwnedEntry>& entries);
 
 void put_snapshot(const raft_snapshot& snapshot, std::string& out);

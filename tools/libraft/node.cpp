@@ -319,9 +319,8 @@ void Node::on_applied(void* data, int status) {
 
 void Node::answer(const Waiting& waiting, Result result) {
   outputs_.push_back([this, number = waiting.request.number, result, reply = reply_] {
-    // Tell the client who the leader is only if this node is a voter. In libraft, a non-voter may
-    // still point to a former leader. If that node points back, the client is redirected in a
-    // circle forever.
+    // Redirect the client to the leader only if this node is a voter. A non-voter's information may
+    // be outdated, and could cause an endless loop of redirects.
     const bool is_voter = std::ranges::count(*voters(), env_.node_id()) > 0;
     env_.answer({number, result, reply, is_voter ? status()->leader : kNoNode});
     waiting_.erase(number);
@@ -356,7 +355,7 @@ void Node::change_one_voter(const std::vector<NodeId>& wanted) {
   }
 }
 
-// ---- The node's state for the simulator's checks, read from public fields of libraft's structs
+// ---- Functions that let the simulator inspect this node's state
 
 // libraft keeps its log in a ring buffer. The oldest entry has the log index `log.offset` + 1, and
 // is stored in `log.entries[log.front]`.

@@ -348,8 +348,8 @@ std::string refused_nodes(const std::vector<NodeAnswer>& answers) {
              answer.message.status().leader() == leader->id();
     });
   };
-  // Maps (refused node, reason) to the refusing nodes. For example, (3, "wrong cluster") -> {1, 2}
-  // means that nodes 1 and 2 refuse node 3. This way, each reason is printed only once.
+  // Several nodes may reject the same peer for the same reason. We want to print that only once. So
+  // for each (peer, reason), collect the nodes that reject the peer.
   std::map<std::pair<uint64_t, std::string>, std::vector<uint64_t>> refusing;
   // For each node that seems misconfigured, the healthy nodes whose connections it rejects. For
   // example, 3 -> {1, 2} means that node 3 rejects connections from nodes 1 and 2.

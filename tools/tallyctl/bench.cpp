@@ -87,10 +87,10 @@ class Bench {
   int run();
 
  private:
-  // Holds the data of one operation in flight, and is then reused for the next one. Each client has
-  // options_.pipeline slots, which limits its number of operations in flight.
+  // Holds one operation while it is in flight. With --pipeline 8, each client has eight reusable
+  // slots, so it can run eight operations at once.
   struct Slot {
-    // The client id under which this slot's operations are written to the history file.
+    // The client id to record in the history file.
     uint64_t lane = 0;
     uint64_t sequence = 0;
     bool busy = false;

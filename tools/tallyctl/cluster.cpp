@@ -132,9 +132,8 @@ void CtlClient::leave() {
 void CtlClient::settle() {
   const Time now = monotonic_now();
   if (now >= client_.due()) {
-    // If a request has timed out, close the connections that are still in their handshake. Such a
-    // connection has not sent any request yet. Closing it lets client_ know for sure that the
-    // requests in its queue had no effect.
+    // On a timeout, close connections that are still in their handshake. Their requests were never
+    // sent, so we can report them as definitely not executed.
     if (now >= client_.deadline()) network_.give_up_handshakes();
     client_.wake(now);
   }
@@ -160,8 +159,8 @@ void CtlClient::collect() {
   }
 }
 
-// Returns the time at which the messages of this iteration of the event loop arrived. To save time,
-// the clock is read only once in each iteration, so all of its messages have the same time.
+// Many messages can arrive in one iteration of the event loop. Reading the clock for each would be
+// slow. So this function reads it once, and returns that time for all of them.
 Time CtlClient::heard_at() {
   if (!heard_at_) heard_at_ = monotonic_now();
   return *heard_at_;
@@ -214,8 +213,8 @@ std::string CtlClient::peers_error(bool has_peers) const {
 }
 
 bool CtlClient::finds_no_majority() const {
-  // all_of() alone would also be true if no node could be reached at all. So also require that a
-  // node has really answered "no majority".
+  // At least one node must really have answered "no majority". Without this check, we would also
+  // return true when no node is reachable.
   return last_reason_ == Reason::kNoMajority &&
          std::all_of(troubles_.begin(), troubles_.end(), [](const Trouble& trouble) {
            return trouble.unreached || trouble.leaderless;
@@ -470,9 +469,8 @@ NoLeader why_no_leader(const ClusterFlags& flags, const std::vector<NodeAnswer>&
 
 namespace {
 
-// Returns true if a node has moved away from `stored`, the address that the group has recorded for
-// it. This is the case if the node does not answer there, but does answer at its address in
-// `cluster`.
+// Returns true if a node no longer answers at its `stored` address, but does answer at a different
+// address listed in `cluster`.
 bool has_moved_from(const PeerAddress& stored, const Cluster& cluster) {
   const auto answers = [&](const PeerAddress& node) {
     Cluster only = cluster;
@@ -499,8 +497,8 @@ Cluster with_new_members(Cluster cluster) {
     if (members.size() > static_cast<int>(kMembersMax)) continue;
     for (const net::Member& member : members) {
       const PeerAddress found{NodeId(member.id()), member.address()};
-      // Skip a member whose address is missing, invalid or out of date. A missing address is normal
-      // for the group's original members, because the nodes know their addresses from --peers.
+      // Skip this member if its address is missing or invalid, or if the node has moved to another
+      // address.
       if (!members_error({found}).empty() || has_moved_from(found, cluster)) continue;
       // Before adding this member, remove outdated entries: those with the same id or the same
       // address.

@@ -108,8 +108,8 @@ class CtlClient final : private ClientNetworkOwner {
   bool finds_no_leader() const {
     return last_reason_ == Reason::kNotLeader || last_reason_ == Reason::kNoMajority;
   }
-  // Returns true if every reachable node reports that it has had no leader for a long time. Most
-  // nodes are then probably down, so it is useless to wait for a read.
+  // Returns true if the cluster has probably lost its majority: every reachable node has had no
+  // leader for a long time. There is then no point in retrying a read.
   bool finds_no_majority() const;
   // Returns the node that was the last to answer, or kNoNode if no node has answered.
   NodeId last_node() const { return last_node_; }
@@ -160,23 +160,21 @@ class CtlClient final : private ClientNetworkOwner {
 // Returns a human-readable explanation of `reason`, or an empty string if the name of the reason is
 // clear enough.
 std::string_view explanation(Reason reason);
-// Returns a text for people that says why an operation of `client` has failed. It contains the name
-// of `reason`, its explanation, and the last problem with each node.
+// Returns the error message for a failed operation. It explains `reason`, and lists the last
+// problem that `client` had with each node.
 std::string describe_failure(const CtlClient& client, Reason reason);
 
 // The answer of one node to ask_nodes().
 struct NodeAnswer {
   NodeId id;
   std::string address;
-  // The answer, or an empty message if none has arrived in time. Its text fields `role`, `commit`,
-  // `damage` and `error` are safe to print on a terminal, because their control characters have
-  // been replaced.
+  // The node's answer, or empty if none arrived in time. Control characters in `role`, `commit`,
+  // `damage` and `error` are replaced, for safe printing.
   net::NetMessage message;
   // The reason why the node has not answered. Empty if it has answered.
   std::string error;
-  // True if the client's settings seem to be wrong. That is the case if both of these hold:
-  // - This node has refused the connection for a lasting reason, such as a wrong cluster name.
-  // - No other node has accepted a connection from this client.
+  // True if this node has rejected the client for a lasting reason, such as a wrong cluster name,
+  // and no other node has accepted it.
   bool refused = false;
   bool timed_out = false;  // the waiting has ended before there was an answer or an error
 };
@@ -231,8 +229,7 @@ struct NoLeader {
 
 NoLeader why_no_leader(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers);
 
-// Returns the address of a member of the group. If `member` itself contains no address, looks in
-// the leader's list of peers, and then in tallyctl's --peers. `answers` is the result of
+// Returns the address of `member`. If it has none, looks the address up in `answers`, the result of
 // ask_status().
 std::string address_of(const net::Member& member, const std::vector<NodeAnswer>& answers);
 

@@ -167,9 +167,8 @@ void CounterWalk::start_next() {
 
 // Removes a counter by subtracting its value, because a counter with the value 0 is not stored.
 void CounterWalk::remove(Counter&& counter) {
-  // To remove a counter, we bring it to 0 by adding -value. For the value -2^63, that number does
-  // not fit into an int64_t. So add 2^63 - 1 now, and on_removed() queues a second request for the
-  // remaining 1.
+  // Normally we add -value to bring the counter to 0. For the lowest int64_t, -value would
+  // overflow. So we add the highest int64_t instead, and a second request adds the remaining 1.
   const bool is_lowest = counter.value == std::numeric_limits<int64_t>::min();
   const int64_t delta = is_lowest ? std::numeric_limits<int64_t>::max() : -counter.value;
   const int64_t rest = counter.value + delta;

@@ -50,9 +50,8 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
   return voters;
 }
 
-// Returns how many more voters may fail before the group loses its majority. A negative result
-// means that there is no majority now. `silent` contains the members whose answers are missing or
-// do not count.
+// Returns how many more voters may fail before the majority is lost (negative if it is already
+// lost). `silent` lists the unavailable members.
 int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
   // Returns true if voter `id` is expected to be running. A voter that does not answer now still
@@ -192,8 +191,8 @@ bool Changer::ask_leader() {
   answers_ = ask_status(cluster_, std::min(timeout_of(flags_), kStatusTimeout));
   const net::Status* leader = find_leader(answers_);
   if (leader == nullptr) {
-    // The leader may be a new node that is missing from `cluster_`. Look up the current members, so
-    // that the next call of this function asks that node, too.
+    // The leader may be a new member that we do not know yet. Update our list of nodes for the next
+    // attempt.
     cluster_ = with_new_members(cluster_);
     return false;
   }
@@ -256,8 +255,8 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
                         member.id(), member.address()),
             kExitNotApplied};
   }
-  // The node is not waiting to join. That is fine only if it is already a member with this address,
-  // for example because the user is repeating the command.
+  // Adding the same node twice is not an error, so succeed if the group already has a member with
+  // this id and address.
   const auto old = now.find(member.id());
   if (old != now.end() && old->second.address() == member.address()) return {};
   return {fmt::format("node {} at {} is not waiting to be added. Start it with an empty data "
@@ -373,8 +372,8 @@ Problem Changer::find_targets(const MembersChange& change) {
     added.set_votes(!change.learner);
   }
   if (change.verb == "add") {
-    // Without this check, tallyctl could find an old node with the same id in the group, and
-    // wrongly conclude that the new node has already been added.
+    // Fail if a different node already has this id. Otherwise, tallyctl would mistake that node for
+    // the new one, and report success.
     const Problem problem = disk_conflict(added);
     if (!problem.text.empty()) return problem;
     members[added.id()] = added;
@@ -398,11 +397,11 @@ Problem Changer::find_targets(const MembersChange& change) {
     if (!problem.text.empty()) return problem;
     members[change.node].set_address(change.address);
   } else {
-    // The command `replace` swaps the old node `change.node` for the new node `added`.
+    // The only remaining command is `replace`. It removes the member `change.node`, and puts the
+    // node `added` in its place.
     const bool is_new = added.directory_id() != 0;
-    // The user may be repeating a `replace` command that has already succeeded. Assume so if the
-    // replacement node is already a voter. In that case, it is no error that the replaced node is
-    // gone.
+    // Running `replace` twice must not fail. The second time, the old node is no longer a member,
+    // and the new node is already a voter.
     const bool is_done = members.contains(added.id()) && members[added.id()].votes();
     if (!is_member() && !is_done && change.node != added.id()) return unknown;
     const Problem problem = is_member() ? mistaken_node(change.node) : Problem();
@@ -628,9 +627,8 @@ std::string Changer::go_to(const MemberMap& target) {
           is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalPatience);
       if (is_final) return why;
     }
-    // A change in the status text `why` shows progress, so restart the timeout. But not while a new
-    // node is catching up (`waits`): the text then contains the leader's log length, which grows
-    // even if that node is stuck.
+    // Restart the timeout when the status message changes. Not while a node is catching up, because
+    // that message can change even if the node is stuck.
     if (!waits && why != progress) until = monotonic_now() + timeout_of(flags_);
     progress = why;
     sleep_for(kPollInterval);

@@ -163,8 +163,8 @@ int rebalance_command(const ClusterFlags& flags, const Cluster& cluster) {
                result.error.empty() ? "another node has won the election. Repeat the command"
                                     : result.error);
     exit = result.exit;
-    // hand_over() returns kExitUsage if this client has no permission to change the leader. The
-    // remaining groups would deny it as well, so stop.
+    // Stop if permission was denied (kExitUsage), because it would be denied for the remaining
+    // groups too.
     if (exit == kExitUsage) break;
   }
   print_result(flags, groups, moved_count, exit);

@@ -170,13 +170,13 @@ std::string Survivor::remove_others() {
   const Member self{.id = identity_.node_id,
                     .directory_id = identity_.directory_id,
                     .address = members_.find(identity_.node_id)->address};
-  // Once the log lists this node as the only member, this command refuses to run again. So update
-  // the file NODE first and the log last. An interrupted command can then safely be repeated.
+  // We must remove the other members from both the node file and the log. Once the log has changed,
+  // this command refuses to run again. So change the log last, in case we are interrupted.
   std::string error = node_file_.leave_others(self, members_.all());
   if (!error.empty()) return error;
 
-  // Append the same log entries with which a leader would remove all other nodes. The only
-  // difference is that no majority has to agree.
+  // Make this node the only member, by writing an ordinary membership change to its log. No other
+  // node is asked to agree.
   NewGroup group = form_new_group(hard_state_.term, last_, members_, self);
   StorageWrite write;
   write.hard_state = group.hard_state;
@@ -196,7 +196,7 @@ std::string Survivor::remove_others() {
 std::string find_majority(const Survivor& survivor, ClusterFlags flags) {
   flags.cluster = survivor.node_file().cluster();
   flags.group = survivor.node_file().group();
-  // The addresses of the other voters come from `flags` and from this node's log.
+  // Collect the addresses of the other voters, from the command line and from this node's log.
   Cluster nodes;
   // An invalid flag, such as a mistyped --peers, must not prevent the recovery. In that case,
   // ignore the addresses from the flags, and use only those in the log.

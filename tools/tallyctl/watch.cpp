@@ -149,7 +149,7 @@ std::vector<std::string> chart(const std::deque<uint64_t>& values, size_t width,
 
 using Buckets = std::array<uint64_t, LatencyHistogram::kBucketCount>;
 
-// Remembers the answers of the nodes, and finds out what has changed since the previous ones.
+// Keeps the latest status of each node, and detects what has changed since the previous poll.
 class Watch {
  public:
   // Stores the answers of all nodes, which were asked at `asked_at`, and compares them with the
@@ -452,8 +452,8 @@ int watch_command(const ClusterFlags& flags, Cluster cluster) {
       const bool has_new_members = watch.add(std::move(answers), asked_at);
       if (has_new_members) cluster = with_new_members(std::move(cluster));
       if (!on_screen) {
-        // In a file or a pipe, print one line for each event, such as an election, and one summary
-        // line per second.
+        // We cannot redraw the screen when the output is a file or a pipe. Instead, print a line
+        // for each new event, such as an election. Then print a one-line summary.
         for (const std::string& event : watch.news()) fmt::print("{}\n", event);
         fmt::print("{}\n", watch.summary());
       }

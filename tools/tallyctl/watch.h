@@ -5,9 +5,8 @@
 
 namespace tally::tools {
 
-// Shows the state of the cluster: full-screen on a terminal, and otherwise line by line.
-//
-// Returns only if the output cannot be written, or if a flag such as --peers is wrong at the start.
+// Implements `tallyctl watch`, a live view of the cluster, like `top`. Without a terminal, it
+// prints plain lines. Runs forever, unless a flag is wrong or the output cannot be written.
 int watch_command(const ClusterFlags& flags, Cluster cluster);
 
 }  // namespace tally::tools

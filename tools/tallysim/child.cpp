@@ -322,7 +322,8 @@ SeedReport ChildRunner::run_once(const sim::RunSpec& spec) {
     return read == Read::kClosed ? report_of_dead_child(spec.seed, status)
                                  : report_of_crash(spec.seed, "no verdict in time");
   }
-  // A failed run may have ended the child process, or damaged its memory.
+  // Do not reuse the child process after a failed run. It may have exited, or its memory may be
+  // corrupt.
   if (report.verdict() == "violation") stop();
   return report;
 }

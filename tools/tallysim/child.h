@@ -20,8 +20,8 @@ uint64_t cpu_ns(int who);
 
 // ---- Functions that are called in the child process
 
-// Lets this process keep the memory of one run for the next run. Getting it from the kernel again
-// would be slow.
+// Tells malloc to keep freed memory instead of returning it to the kernel. The next simulation can
+// then reuse it, which is faster.
 void keep_freed_memory();
 // Installs a handler for failed CHECKs in this process. The handler writes a report of the failure
 // to the pipe and ends the process with kExitViolation.
@@ -64,8 +64,8 @@ class ChildRunner {
   ChildRunner& operator=(const ChildRunner&) = delete;
   ~ChildRunner() { stop(); }
 
-  // Executes the run `spec` in the child process, and returns its report. Writes no trace. If the
-  // run comes from a scenario file, the result is not compared with what that file expects.
+  // Simulates `spec` in the child process, without a trace, and returns the report. A scenario file
+  // can state an expected result, but this function ignores it.
   sim::SeedReport run(const sim::RunSpec& spec);
   // Ends the child process, if there is one, and returns its exit status from waitpid().
   // cpu_ns(RUSAGE_CHILDREN) includes the child's CPU time only after this call.

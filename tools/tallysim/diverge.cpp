@@ -26,8 +26,8 @@ struct Step {
   std::string text;
 };
 
-// The parsed output of `tallysim run --trail`, which prints hashes of the run's history as the run
-// proceeds. Each line becomes one Step. If that command has failed, `error` says why.
+// The hashes that `tallysim run --trail` printed during one run, in order, or the reason why the
+// command failed.
 struct Trail {
   std::string error;
   std::vector<Step> steps;

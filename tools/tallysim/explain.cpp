@@ -26,8 +26,8 @@ namespace fs = std::filesystem;
 
 constexpr size_t kLineCountMax = 60;
 
-// Loads the scenario that the options select, and creates the description of the run. Returns an
-// empty string on success, and otherwise an error message.
+// Turns the command-line options into a `spec` that the simulator can run. Returns an empty string
+// on success, and otherwise an error message.
 std::string prepare(const RunOptions& options, Loaded& loaded, sim::RunSpec& spec) {
   const std::string error = load(options.scenario, loaded);
   if (!error.empty()) return error;
@@ -35,9 +35,9 @@ std::string prepare(const RunOptions& options, Loaded& loaded, sim::RunSpec& spe
   return spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
 }
 
-// The HTML summary of a sweep lists the failed runs. If `run` was saved as a file in `directory`,
-// this function stores in `run` a link to the file, and the `replay` and `report` commands for it.
-// `page` is the directory to which the HTML summary is written.
+// A failed run may have been saved as a file in `directory`. If so, this function fills in the link
+// to that file and the commands that use it. The link is relative to `page`, the directory of the
+// HTML report.
 void add_capsule(const fs::path& directory, const fs::path& page, sim::FailedRun& run) {
   std::error_code error;
   const fs::path capsule = directory / fmt::format("seed-{}.capsule", run.seed);

@@ -9,10 +9,8 @@
 
 namespace tally::tools {
 
-// Repeats the run that `options` selects, and prints the events that led to its failure. A long
-// explanation is shortened unless `all` is true.
-// Returns tallysim's exit code, which is 1 if the run has failed, even if the scenario expects this
-// failure.
+// Repeats a run, and prints the events that led to its failure. Long output is shortened unless
+// `all` is true. Returns the exit code, which is 1 whenever the run fails.
 int explain_command(const RunOptions& options, bool all);
 
 // Repeats a run, and writes what has happened into the file `out`. `format` is "html" for a web

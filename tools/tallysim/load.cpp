@@ -100,8 +100,8 @@ std::string load(const std::string& name_or_file, Loaded& loaded) {
                          name_or_file, program_name());
     }
   }
-  // An empty file would be a valid scenario without faults. Reject it nevertheless, because it more
-  // likely means that the simulator was interrupted while it was saving a failed run.
+  // An empty file is probably the result of an interrupted save. Report an error, rather than
+  // silently running a scenario without faults.
   if (text.find_first_not_of(" \t\r\n") == std::string::npos) {
     return fmt::format("{}: the file is empty; it must contain a scenario or a capsule",
                        path.string());

@@ -39,9 +39,8 @@ struct Loaded {
 // Returns an empty string on success, and otherwise an error message.
 std::string load(const std::string& name_or_file, Loaded& loaded);
 
-// Creates the description of a run from the loaded scenario, the seed, and the command line's --set
-// options in `assignments`. Returns an empty string on success. Otherwise, returns an error message
-// with the position in the scenario file.
+// Fills in `spec` from the scenario, the seed and the --set options (`assignments`). Returns an
+// error message, or an empty string on success.
 std::string spec_of(const Loaded& loaded, uint64_t seed,
                     const std::vector<std::string>& assignments, sim::RunSpec& spec);
 

@@ -99,8 +99,8 @@ class Debugger {
   struct Run {
     sim::RunSpec spec;
     std::string title;
-    // In the debugger, the user can create a new run by editing an existing one. This is the number
-    // of that original run, or empty if this run was not created in this way.
+    // The previous version of this run, as an index into runs_. For example, if the user edited run
+    // 2 to get this run, it is 2. Empty for an unedited run.
     std::optional<size_t> before;
   };
 
@@ -148,13 +148,8 @@ class Debugger {
     return {.body = output.bytes};
   }
 
-  // The user can edit a run in a web page (sim/page/play.js), and each edit creates a new run with
-  // a new number. Returns the JSON that the page needs for run `number`:
-  // - run: `number`.
-  // - before: the number of the run before the last edit, or null if there was no edit.
-  // - tour: true if the page should offer its tutorial.
-  // - scenario: the run as a Scenario message, without its faults.
-  // - faults: [is_on, description, Fault message] for each fault.
+  // Returns the JSON that the debugger's web page (sim/page/play.js) needs to let the user edit run
+  // `number`.
   std::string controls_json(size_t number) const {
     // Maps the id of each fault to a pair: whether the fault is switched on, and the fault itself.
     std::map<int64_t, std::pair<bool, const sim::Fault*>> faults;
@@ -213,9 +208,7 @@ class Debugger {
     simdjson::dom::element wanted;
     // The simulated time, in microseconds, at which the run switches to a different random seed.
     int64_t at_us = 0;
-    // To estimate how often a run fails, we repeat it with many seeds, and the browser can spread
-    // this work over several requests. `first` is the number of seeds that were already tried, so
-    // that this request does not use them again.
+    // How many seeds the browser's earlier requests have already tried. This request skips them.
     uint64_t first = 0;
     if (parser.parse(body).get(wanted) || wanted["at_us"].get(at_us) ||
         wanted["first"].get(first)) {
@@ -230,8 +223,8 @@ class Debugger {
     uint64_t failed_count = 0;
     do {
       ++count;
-      // Repeat the run, but switch to a new seed at the time `at_us`. Adding `first`, the number of
-      // seeds that earlier requests have tried, ensures that no seed is used twice.
+      // Run the simulation again, switching to a new seed at time `at_us`. The sum gives each
+      // repetition a different seed.
       spec.redraw = {sim::VirtualTime(std::chrono::microseconds(at_us)), spec.seed + first + count};
       const sim::SeedReport report = runner.run(spec);
       if (report.verdict() == "violation" && sim::fingerprint(report) == failure) ++failed_count;

@@ -65,8 +65,8 @@ void on_interrupt(int) { interrupted = 1; }
     shared.running[worker].store(seed);
     sim::RunSpec spec;
     const std::string error = sim::make_run_spec(options.scenario, seed, options.assignments, spec);
-    // Each seed chooses its own random parameters, which may conflict with the user's options.
-    // tallysim checked only the first seed at startup, so this seed can still have a conflict.
+    // Options that were valid for the first seed can be invalid for this one, because each seed
+    // picks its own random parameters. Report the error and skip the seed.
     if (!error.empty()) {
       SeedReport report;
       report.set_seed(static_cast<int64_t>(seed));
@@ -360,9 +360,8 @@ class Sweep {
     return all;
   }
 
-  // `counts` says how often each kind of event has occurred. Many kinds are specific to Tally, and
-  // cannot occur if another system is simulated. In that case, this function removes them from
-  // `counts`, so that they are not reported as untested.
+  // When a system other than Tally is simulated, removes Tally-specific events from `counts`, so
+  // that they are not reported as untested.
   void forget_impossible(std::map<std::string, uint64_t>& counts) const {
     sim::RunSpec spec;
     sim::make_run_spec(options_.scenario, options_.first_seed, options_.assignments, spec);

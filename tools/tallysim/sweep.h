@@ -16,9 +16,8 @@ namespace tally::tools {
 struct SweepOptions {
   uint64_t first_seed = 0;
   uint64_t last_seed = 0;  // the sweep includes this seed
-  // A large range of seeds can be divided into parts that are simulated separately. The two fields
-  // above then describe only the current part. The two fields below describe the whole range, and
-  // are shown in the summary.
+  // A large sweep can be split among several jobs. Each job runs only some of the seeds, but its
+  // summary also shows the whole range. These two fields hold that range.
   uint64_t whole_first_seed = 0;
   uint64_t whole_last_seed = 0;
   std::string shard;  // the part of a divided sweep, such as "3/8"; empty if not divided

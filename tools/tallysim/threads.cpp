@@ -11,9 +11,8 @@ namespace tally::tools {
 
 void for_each_on_threads(unsigned thread_count, size_t count, const sim::Task& task) {
   std::atomic<size_t> next = 0;
-  // Only tasks with a number below `end` may start. A task can cancel the later tasks by returning
-  // false: `end` is then lowered to that task's own number. Tasks that have already started still
-  // finish.
+  // Only tasks numbered below `end` may start. When a task returns false, we lower `end` to its
+  // number, which cancels later tasks that have not started.
   std::atomic<size_t> end = count;
   std::mutex mutex;
   std::exception_ptr thrown;

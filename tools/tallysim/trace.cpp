@@ -18,7 +18,7 @@ constexpr size_t kTextColumn = 25;
 // wrapped lines would be harder to read than long ones.
 constexpr size_t kWrapColumns = 60;
 
-// Returns the colour of a node, as a parameter of the terminal's escape sequence.
+// Returns the ANSI colour code in which this node is printed, such as "36" for cyan.
 std::string_view colour_of(uint64_t node) {
   constexpr std::array<std::string_view, 9> kColours{"36", "33", "35", "32", "34",
                                                      "96", "93", "95", "92"};
