@@ -47,6 +47,10 @@ constexpr Duration kTurnMax = std::chrono::milliseconds(10);
 // The sender id that the Redis server uses when it asks the node for a read index.
 constexpr Endpoint kReadsEndpoint = RedisServer::kFirstEndpoint;
 
+// A short read usually means that the socket is empty. After these events, it does not: a read also
+// stops just before the end of the stream, and just before TCP's "urgent" data.
+constexpr uint32_t kStopsReadEarly = EPOLLRDHUP | EPOLLPRI;
+
 }  // namespace
 
 RedisServer::RedisServer(Loop& loop, const RedisConfig& config, RedisOwner& owner)
@@ -131,16 +135,17 @@ void RedisServer::adopt(int fd) {
     connections_[index]->stream.accept_tls(*config_.credentials, origin, needs_certificate);
   }
   slots_.enter(index, origin, connections_[index]->slot);
-  loop_.watch(fd, EPOLLIN, *connections_[index]);
+  connections_[index]->events = wanted_events(*connections_[index]);
+  loop_.watch(fd, connections_[index]->events, *connections_[index]);
 }
 
 // ---- Reading ----
 
 void RedisServer::on_connection_ready(Connection& connection, uint32_t events) {
-  now_ = monotonic_now();
+  now_ = loop_.woke_at();
   if ((events & (EPOLLERR | EPOLLHUP)) != 0) return close(connection);
   if ((events & EPOLLOUT) != 0) mark_dirty(connection);
-  if ((events & EPOLLIN) != 0) receive(connection);
+  if ((events & EPOLLIN) != 0) receive(connection, events);
 }
 
 // Returns how many more bytes the server may read from the connection now.
@@ -151,7 +156,7 @@ size_t RedisServer::input_room(const Connection& connection) {
   return kHeldInputBytesMax - std::min(kHeldInputBytesMax, connection.in.size());
 }
 
-void RedisServer::receive(Connection& connection) {
+void RedisServer::receive(Connection& connection, uint32_t events) {
   const size_t room = input_room(connection);
   if (room == 0) return;
   const size_t share = std::max(kReadBytesMin, kReadBytesOfAll / counts_.connections);
@@ -162,6 +167,11 @@ void RedisServer::receive(Connection& connection) {
   // buffer of the stream.
   std::string_view bytes;
   const ssize_t received = stream.receive(connection.fd, wanted, bytes);
+  // In edge-triggered mode, epoll does not remind us of input that we have left in the socket. So
+  // if there may be more to read, ask epoll to check the socket again.
+  if (received > 0 && (bytes.size() == wanted || (events & kStopsReadEarly) != 0)) {
+    loop_.rewatch(connection.fd, connection.events, connection);
+  }
   if (received < 0 && (errno == EINTR || errno == EAGAIN)) {
     if (!had_tls && stream.is_shaking_hands()) {
       handshakes_.push_back({connection.index, connection.id, now_ + kHandshakeMax});
@@ -180,7 +190,7 @@ void RedisServer::receive(Connection& connection) {
     // The client has closed its sending direction, but may still read. So answer the commands that
     // it has already sent, and close the connection afterwards.
     connection.ended = true;
-    watch_right(connection);
+    update_watch(connection);
     return maybe_end(connection);
   }
   slots_.touch(connection.slot);
@@ -203,7 +213,7 @@ void RedisServer::receive(Connection& connection) {
   } else {
     execute_all(connection, bytes, {});
   }
-  watch_right(connection);
+  update_watch(connection);
   settle_memory(connection);
 }
 
@@ -270,13 +280,20 @@ void RedisServer::wait_for_index(Connection& connection, size_t bytes) {
   readers_.push_back(connection.index);
 }
 
-// Tells the event loop which events to report for the connection's socket. The server stops
-// watching for input while the connection's buffer of waiting commands is full.
-void RedisServer::watch_right(Connection& connection) {
-  if (connection.fd < 0) return;
-  uint32_t events = 0;
-  if (!connection.ended && input_room(connection) > 0) events |= EPOLLIN;
+// Returns the events that the event loop should report for the connection's socket. The server
+// stops watching for input while the connection's buffer of waiting commands is full.
+uint32_t RedisServer::wanted_events(const Connection& connection) const {
+  // Edge-triggered mode is faster, because epoll checks a socket only when something has arrived.
+  // With TLS we cannot use it, because we do not see whether a read has emptied the socket.
+  uint32_t events = config_.credentials == nullptr ? uint32_t{EPOLLET} : 0;
+  if (!connection.ended && input_room(connection) > 0) events |= EPOLLIN | kStopsReadEarly;
   if (connection.blocked) events |= EPOLLOUT;
+  return events;
+}
+
+void RedisServer::update_watch(Connection& connection) {
+  if (connection.fd < 0) return;
+  const uint32_t events = wanted_events(connection);
   if (events == connection.events) return;
   connection.events = events;
   loop_.rewatch(connection.fd, events, connection);
@@ -391,7 +408,7 @@ void RedisServer::resume_some() {
 }
 
 void RedisServer::after_execution(Connection& connection) {
-  watch_right(connection);
+  update_watch(connection);
   settle_memory(connection);
   maybe_end(connection);
 }

@@ -195,7 +195,7 @@ class RedisServer final : public FrontEnd {
     int fd;  // -1: closed, but other data structures still refer to this object
     const RedisUser* user = nullptr;  // null: the client must log in first
     Stream stream;                    // sends and receives through `fd`, with or without TLS
-    uint32_t events = EPOLLIN;        // the events that epoll reports for `fd`
+    uint32_t events = 0;              // the events that epoll reports for `fd`
     bool resp3 = false;               // the client has chosen version 3 of the Redis protocol
     bool ended = false;               // the client has closed its sending direction
     bool closing = false;             // execute no more commands; close after sending all replies
@@ -267,8 +267,9 @@ class RedisServer final : public FrontEnd {
   static constexpr size_t kReplyBlockBytes = size_t{64} << 10;
 
   void on_connection_ready(Connection& connection, uint32_t events);
+  uint32_t wanted_events(const Connection& connection) const;
   static size_t input_room(const Connection& connection);
-  void receive(Connection& connection);
+  void receive(Connection& connection, uint32_t events);
   void execute_all(Connection& connection, std::string_view bytes, Allowance allowance);
   void wait_for_index(Connection& connection, size_t bytes);
   void handle_timeouts();
@@ -282,7 +283,7 @@ class RedisServer final : public FrontEnd {
   void on_done(const Client::Done& done);
   void resume(Connection& connection);
   void mark_dirty(Connection& connection);
-  void watch_right(Connection& connection);
+  void update_watch(Connection& connection);
   static void give_back(std::string& buffer);
   void settle_memory(Connection& connection);
   Connection& largest_connection();

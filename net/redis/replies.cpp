@@ -81,7 +81,7 @@ void RedisServer::flush_one(Connection& connection) {
   }
   if (connection.has_replies()) keep_unread(connection);
   connection.blocked = connection.has_replies();
-  watch_right(connection);
+  update_watch(connection);
   settle_memory(connection);
   // The server stops executing a client's commands while too many replies are unsent. The loop
   // above may have sent some replies, so resume the client if its next command is ready to run.

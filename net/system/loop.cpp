@@ -1,5 +1,6 @@
 #include "net/system/loop.h"
 
+#include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,7 +14,6 @@ namespace tally {
 namespace {
 
 constexpr size_t kEventsPerTurn = 2048;
-constexpr timespec kNoTime{};
 
 }  // namespace
 
@@ -55,8 +55,10 @@ void Loop::forget(int fd, const Watcher& watcher) {
 }
 
 bool Loop::has_ready() const {
-  epoll_event event{};
-  return epoll_pwait2(epoll_, &event, 1, &kNoTime, nullptr) > 0;
+  // Do not use epoll_wait() here. It reports an edge-triggered event only once, so the next turn()
+  // would miss that event.
+  pollfd asked{.fd = epoll_, .events = POLLIN, .revents = 0};
+  return poll(&asked, 1, 0) > 0;
 }
 
 bool Loop::turn(Time deadline) {
@@ -75,6 +77,7 @@ bool Loop::turn(Time deadline) {
       epoll_pwait2(epoll_, events_.data(), static_cast<int>(events_.size()), wait, nullptr);
   CHECK(count >= 0 || errno == EINTR, "{}", errno_text("epoll_pwait2"));
   ready_count_ = static_cast<size_t>(std::max(count, 0));
+  woke_at_ = monotonic_now();
   for (size_t i = 0; i < ready_count_; ++i) {
     auto* watcher = static_cast<Watcher*>(events_[i].data.ptr);
     if (watcher != nullptr) watcher->on_ready(events_[i].events);

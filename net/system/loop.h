@@ -39,11 +39,12 @@ class Loop final : private Watcher {
   Loop(const Loop&) = delete;
   Loop& operator=(const Loop&) = delete;
 
-  // Starts watching `fd`. Whenever `fd` is ready for one of the `events`, turn() notifies `watcher`
-  // (level-triggered). Before `fd` is closed, forget() must be called.
-  // REQUIRES: `fd` is not being watched.
+  // Starts watching `fd`. Whenever `fd` is ready for one of the `events`, turn() notifies
+  // `watcher`. The `events` are those of epoll_ctl(). Before `fd` is closed, forget() must be
+  // called. REQUIRES: `fd` is not being watched.
   void watch(int fd, uint32_t events, Watcher& watcher);
-  // Changes the events for which `fd` is watched.
+  // Changes the events for which `fd` is watched. If `fd` is already ready, the next turn() reports
+  // it, even in edge-triggered mode.
   // REQUIRES: `fd` is being watched.
   void rewatch(int fd, uint32_t events, Watcher& watcher);
   // Stops watching `fd`. Afterwards, `watcher` is not notified any more, not even of events that
@@ -59,6 +60,9 @@ class Loop final : private Watcher {
   // Returns true if a file descriptor is ready now. Does not notify its watcher: the next turn()
   // does this.
   bool has_ready() const;
+  // Returns the time at which turn() last stopped waiting. Watchers can use it as the current time,
+  // which is faster than reading the clock for every event.
+  Time woke_at() const { return woke_at_; }
 
   // Adds `inner` to this loop, so that this loop handles the events of both. `inner` must outlive
   // this loop.
@@ -71,6 +75,7 @@ class Loop final : private Watcher {
   int epoll_ = -1;
   std::vector<epoll_event> events_;  // buffer for the events that epoll reports
   size_t ready_count_ = 0;           // how many elements of events_ are valid; 0 outside of turn()
+  Time woke_at_;
 };
 
 }  // namespace tally

@@ -55,7 +55,10 @@ TEST_F(HeldSessionsTest, ManyAddressesComeAndGo) {
     EXPECT_TRUE(open(origin));
     open_.clear();
   }
-  EXPECT_TRUE(open(1));
+  // Pretend that the first session is open again. It would count against the limit of its address
+  // if HeldSessions still remembered it.
+  open_.insert(1);
+  for (int i = 0; i < 3; ++i) EXPECT_TRUE(open(1));
 }
 
 }  // namespace

@@ -842,6 +842,13 @@ TEST_F(RedisTest, WhoOnlyHalfClosesIsAnswered) {
   EXPECT_TRUE(is_closed(fd));
 }
 
+TEST_F(RedisTest, InputThatIsTooLongForOneReadIsExecutedCompletely) {
+  const int fd = connect();
+  say(fd, std::string(100'000, '\n') + "INCR a\r\n");
+  serve();
+  EXPECT_EQ(heard(fd), ":1\r\n");
+}
+
 TEST_F(RedisTest, QuitIsAnsweredAndNothingBehindItExecuted) {
   const int fd = connect();
   say(fd, "QUIT\r\nINCR a\r\n");

@@ -445,16 +445,31 @@ TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
   EXPECT_EQ(disk->sync_count(), 6U);
 }
 
+struct EventCounter final : Watcher {
+  void on_ready(uint32_t) override { ++count; }
+  int count = 0;
+};
+
+TEST(Loop, HasReadyDoesNotSwallowAnEdgeTriggeredEvent) {
+  Loop loop;
+  int ends[2];
+  ASSERT_EQ(pipe(ends), 0);
+  EventCounter counter;
+  loop.watch(ends[0], EPOLLIN | EPOLLET, counter);
+  ASSERT_EQ(write(ends[1], "x", 1), 1);
+  EXPECT_TRUE(loop.has_ready());
+  EXPECT_TRUE(loop.turn(Time::min()));
+  EXPECT_EQ(counter.count, 1);
+  close(ends[0]);
+  close(ends[1]);
+}
+
 TEST(Loop, TurnsTheOneNestedInItToo) {
-  struct Counter final : Watcher {
-    void on_ready(uint32_t) override { ++count; }
-    int count = 0;
-  };
   Loop outer;
   Loop inner;
   outer.nest(inner);
   int ends[2][2];
-  Counter counters[2];
+  EventCounter counters[2];
   for (auto& pair : ends) ASSERT_EQ(pipe(pair), 0);
   outer.watch(ends[0][0], EPOLLIN, counters[0]);
   inner.watch(ends[1][0], EPOLLIN, counters[1]);
