@@ -63,9 +63,8 @@ struct NodeLimits {
 // Returns how many of `count_max` sessions ordinary clients may open: 90 %. The other 10 % are
 // reserved for the nodes themselves, which need sessions to execute the commands of Redis clients.
 constexpr uint64_t usable_sessions(uint64_t count_max) { return count_max - count_max / 10; }
-// New commands may use only 95 % of the `count_max` idempotency keys. The rest is for clients that
-// ask "was my command executed?". That command may still be in transit, so the cluster stores its
-// key to block it before answering "no".
+// New commands may fill only 95 % of the table of idempotency keys. Asking "was my command
+// executed?" can also take a slot in that table. The last 5 % are reserved for such questions.
 constexpr uint64_t usable_keys(uint64_t count_max) { return count_max - count_max / 20; }
 
 // The upper limit of NodeLimits::entry_command_count_max.

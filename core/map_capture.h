@@ -75,9 +75,8 @@ class MapCapture {
   // The saved old values are allocated from this pool, which makes destroying them fast. Without
   // it, freeing 100,000 values would pause the program for about 50 ms.
   std::pmr::unsynchronized_pool_resource memory_;
-  // read() goes through the map one element at a time. If an element changes before read() reaches
-  // it, its original value is saved here. nullopt means that the element is new: it did not exist
-  // when this MapCapture was created.
+  // The old values of changed elements, so that read() can return the map as it was before the
+  // changes. For a newly inserted key, the value is nullopt.
   std::pmr::map<KeptKey, std::optional<Value>, std::less<>> before_{&memory_};
 };
 

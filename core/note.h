@@ -153,9 +153,8 @@ inline constexpr std::string_view kNoteNames[] = {
 };
 inline constexpr size_t kNoteCount = sizeof(kNoteNames) / sizeof(kNoteNames[0]);
 
-// Returns true if `kind` reports a message that no correct node would send, which suggests an
-// attack or a bug. Only impossible_term (the sender's term is far too high) can also be harmless:
-// this node may have missed thousands of elections.
+// Returns true if `kind` reports a message that should be impossible in a correct cluster. This
+// usually means an attack or a bug.
 constexpr bool is_impossible(NoteKind kind) { return kind >= NoteKind::impossible_term; }
 
 // An event that a node reports. The meaning of `peer`, `a` and `b` depends on the kind of the event

@@ -66,9 +66,8 @@ struct BatchHeader {
   // A client could send a command that looks like a header, to fool recovery. So every real header
   // contains the id of the data directory, which clients do not know.
   uint64_t directory_id = 0;
-  // Recovery must tell a write that a crash interrupted (harmless) from data that was corrupted
-  // later (damage). This field makes that possible: the log had already been synced up to this
-  // position when the header was written. So bad or missing data before it must be damage.
+  // Everything before this position was already synced when this header was written. If recovery
+  // finds bad data there, the cause must be disk corruption, and not an interrupted write.
   LogPosition proven;
   // The total size of the records that follow this header in the batch.
   uint64_t body_bytes = 0;

@@ -30,9 +30,8 @@ uint64_t used_bytes(std::string_view bytes) {
   return end;
 }
 
-// Returns the sentence that tells the operator when the damaged log will be repaired. Normally,
-// this node must first reach a quorum of the other nodes. If it has also lost its term and vote, it
-// must reach all other voters.
+// A node with a damaged log needs help from other nodes to repair it. This function returns a
+// message that explains this to the operator.
 std::string_view outlook(const HardState& hard_state) {
   return hard_state.voted_for == kForgottenVote
              ? "term and vote are lost, too, so the node is repaired as soon as all other voters "
@@ -200,8 +199,8 @@ Recovered LogRecovery::run(LogTail& tail) {
 
 // ---- Handling a damaged log ----
 
-// Called for each header found in the log. Remembers the highest batch number, and the term and
-// vote of the newest header.
+// Recovery calls this for every header that it finds, to keep track of the newest term and vote and
+// the highest batch number.
 void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
   newest_batch_ = std::max(newest_batch_, batch);
   if (at < newest_) return;

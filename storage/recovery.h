@@ -48,8 +48,8 @@ struct LogTail {
   std::vector<Begun> begun;
   // The lowest segment number for which a file exists.
   uint64_t first_number = 1;
-  // The highest batch number that this node is known to have used. If the end of the log was lost,
-  // this value may come from another node that remembers it.
+  // The node numbers its writes to the log, and must never use a number twice. This is the highest
+  // number that it is known to have used.
   uint64_t last_batch = 0;
   // The newest entry that the log itself contains. A snapshot can cover newer entries.
   EntryMark last;
@@ -66,19 +66,17 @@ struct LogTail {
   std::vector<uint64_t> obsolete;
 };
 
-// At start-up, this function reads the log and checks that it is undamaged and belongs to
-// `expected`. It blocks until done, and stores in `tail` where to continue writing.
+// Reads and verifies the log at start-up. Blocks until done.
+// - `expected`: this node's identity, which the log must match.
 // - `segment_bytes`: the size of a new log file.
-// - `known_batch`: the number of a write that is known to have happened. A log that ends earlier is
-//   damaged.
+// - `known_batch`: the serial number of a past write. If the log ends before that write, it has
+//   lost data.
+// - `tail`: set to the end of the log, for appending.
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 
-// Makes the recovered log agree with the snapshot in `result`, dropping log entries if necessary.
-// If there is a gap between the snapshot and the log, the result is kDamaged.
-//
-// `expected` is the node's identity. `damage` describes the damaged snapshot files that recovery
-// has skipped, and is empty if there were none.
+// Ensures that the recovered log continues from the snapshot. Drops entries that conflict with the
+// snapshot, and reports kDamaged if entries are missing in between.
 void join_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
                    Recovered& result);
 

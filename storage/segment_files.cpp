@@ -35,9 +35,8 @@ void SegmentFiles::start(const LogTail& tail) {
 // ---- Adding segments
 
 uint64_t SegmentFiles::add(const LogPosition& log_end, LogIndex last_before) {
-  // Take the next unused segment number. Looking at the newest file (last_number_) is not enough: a
-  // large write reserves numbers for several segments before their files are created, so
-  // log_end.segment can be higher.
+  // Choose the number of the new log file. If files up to 7 exist (last_number_), and the current
+  // write is about to create file 8 (log_end.segment), we choose 9.
   const uint64_t number = std::max(last_number_, log_end.segment) + 1;
   begun_.push_back({number, last_before});
   return number;
@@ -74,8 +73,8 @@ void SegmentFiles::prepare_spare(const LogPosition& log_end) {
 // has used about half of the room that it had in the current one.
 bool SegmentFiles::spare_is_due(const LogPosition& log_end) const {
   if (log_end.segment > last_number_) return true;
-  // After a restart, the current file may already be nearly full. The next file must then be
-  // prepared faster.
+  // We prepare the next log file bit by bit while the current one fills up. After a restart, the
+  // current file may be almost full already. So we increase the pace to finish in time.
   const uint64_t left = segment_bytes_ - std::min(segment_bytes_ - 1, resumed_at_);
   const uint64_t pace = 2 * segment_bytes_ / left;
   return spare_filled_ < pace * (log_end.offset - resumed_at_);
@@ -135,9 +134,8 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
       token == kCreate || token == kTruncate || token == kFill || token == kRename;
   if (status == DiskStatus::kNoSpace && can_repeat) {
     spare_ = Spare::kNoRoom;
-    // The disk became full while the next log file was being prepared. Truncate that file to free
-    // its space for a snapshot. The node needs a snapshot before it can delete old log entries and
-    // so make more room.
+    // The disk is full. Give back the space that we took for the next log file, because the node
+    // needs it to write a snapshot.
     if (spare_filled_ > 0) disk_.truncate(spare_name_, 0, kGiveBack);
     return Result::kNothing;
   }

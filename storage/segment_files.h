@@ -38,8 +38,9 @@ class SegmentFiles {
   // Opens the next segment file for writing. Returns false if the file is still being prepared in
   // the background. In that case, try again after on_disk_done() reports that the file is ready.
   bool open_next(const LogPosition& log_end);
-  // Continues to prepare the next segment file by filling it with zeros. Call this right after each
-  // sync of the log, because writing zeros just before a sync would delay it.
+  // The next log file (the spare) is prepared in advance, in small steps. This function takes the
+  // next step. Call it right after each sync of the log, because a step just before a sync would
+  // slow that sync down.
   void prepare_spare(const LogPosition& log_end);
 
   // ---- Removing segments

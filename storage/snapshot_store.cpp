@@ -368,9 +368,8 @@ void SnapshotStore::on_read(DiskToken token, DiskStatus status) {
   CHECK(found != reads_.end());
   RecordView record;
   size_t consumed = 0;
-  // A disk can write a sector to the wrong file, so a record with a valid checksum may belong to
-  // another snapshot. To detect this, compare the piece's hash with the expected one. Snapshot
-  // records reuse the field `term` for this hash.
+  // Check that the record is undamaged and is the one that we asked for. A faulty disk could return
+  // a valid record from another snapshot.
   const bool whole = status == DiskStatus::kOk &&
                      read_record(found->bytes, record, consumed) == RecordStatus::kOk &&
                      record.type == RecordType::kPiece && record.index == found->piece &&

@@ -107,9 +107,9 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   Part part;
   part.begin = buffer_.size();
   const LogPosition proven = end_;
-  // A batch can be larger than a whole segment file. Starting a new file would not help then. So if
-  // the current file contains only its header, we write the batch there whatever its size, and the
-  // file gets longer than usual.
+  // Normally, we start a new log file if the batch does not fit into the current one. But a huge
+  // batch would not fit into the new file either. So a file without any batches always accepts the
+  // batch, and grows as needed.
   const bool fits = end_.offset + kBatchRecordBytes + body_bytes + reserved <= capacity_ ||
                     (capacity_ > 0 && end_.offset == kSegmentRecordBytes);
   if (!fits) encode_segment_header();
@@ -148,8 +148,8 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   return last;
 }
 
-// Decides whether the log must be emptied before `write` is stored, because a snapshot has replaced
-// the log. If so, returns the entry after which the new log begins. Otherwise, returns nullopt.
+// Returns the snapshot's last entry if this write replaces the whole log with a snapshot. Returns
+// nullopt for an ordinary write.
 std::optional<EntryMark> Wal::reset_of(const StorageWrite& write) {
   // The log is replaced by a snapshot in two cases:
   // - write.reset: the leader has just sent us the snapshot.

@@ -50,9 +50,8 @@ struct WalConfig {
   // The largest size of a batch. A batch is the data that the node writes to its log and then syncs
   // in one go. If there is more data to write, it is divided into several batches.
   uint64_t batch_bytes_max = uint64_t{4} << 20;
-  // Writes to the log (batches) are numbered. This is the highest number that the node is known to
-  // have written, or 0 if unknown. If the log ends earlier, it has lost data, and recovery treats
-  // it as damaged. The value comes from a peer or from the file NODE in the data directory.
+  // At startup, the log must contain the write with this number. If it ends earlier, data was lost
+  // and the log is damaged. 0 if unknown.
   uint64_t known_batch = 0;
 };
 
@@ -135,8 +134,8 @@ class Wal final : public Storage, private DiskClient {
   StorageClient* client_ = nullptr;
   // Whether write() may be called. Set by recover() if the log is intact or can be repaired.
   bool writable_ = false;
-  // True while a damaged log is being repaired. It becomes false when the write that ends the
-  // repair begins, without waiting for that write to complete.
+  // True while a damaged log is being repaired. Reset when we start writing the "repair complete"
+  // record.
   bool repairing_ = false;
   // True if the next write must start a new log, because the old log is damaged.
   bool repair_owed_ = false;
@@ -152,9 +151,8 @@ class Wal final : public Storage, private DiskClient {
   HardState hard_state_;
   uint64_t last_batch_ = 0;  // the number of the newest batch
   EntryMark last_;           // the newest entry
-  // If set, the next write must discard the log and start a new one after this entry, which is the
-  // snapshot's last. It is set only if the log turns out at startup to be behind the snapshot, or
-  // to conflict with it.
+  // A pending reset of the log. For example, entry 100 means that the next write must discard the
+  // log and continue at entry 101. Set at startup if the log does not match the snapshot.
   std::optional<EntryMark> reset_owed_;
   // The position of the next batch.
   LogPosition end_;

@@ -50,8 +50,8 @@ OR_NULL = type(None)
 RUN_FIELDS = {
     "verdict": TEXT, "seed": NUMBER, "digest": TEXT, "events": NUMBER, "sim_ns": NUMBER,
     "wall_ns": NUMBER, "ops": OBJECT, "violation": (OBJECT, OR_NULL), "replay": TEXT,
-    # If a run is inconclusive, `reason` says why. `faults` holds two counts: the planned faults
-    # that had an effect, and those that had none.
+    # "reason" is null unless the run was inconclusive, in which case it says why. "faults" looks
+    # like {"fired": 5, "idle": 2}: five planned faults took effect, and two did not.
     "reason": (TEXT, OR_NULL), "faults": OBJECT,
 }
 OPS_FIELDS = {"ok": NUMBER, "unknown": NUMBER, "rejected": NUMBER, "failed": NUMBER}
@@ -191,15 +191,13 @@ class CliTest(unittest.TestCase):
         self.expect_usage(Ran("sweep", "--seeds", "1..2", *both), "heartbeat_ms")
 
     def test_options_that_fit_some_seeds_only(self):
-        # Each seed picks its own random election timeout. If that timeout is too short for a 60 ms
-        # heartbeat, the seed cannot be simulated. `tallysim sweep` must report such seeds as
-        # "undecided", and not skip them silently.
+        # The heartbeat setting below is invalid for some seeds, because each seed picks a random
+        # election timeout. tallysim must report these seeds, not silently skip them.
         for first in range(1, 40):
             ran = Ran("sweep", "--seeds", f"{first}..{first + 5}", "--json", "--set",
                       "raft.heartbeat_ms=60", *SMALL)
-            # Try ranges of seeds until the command exits with "undecided". Not every range does:
-            # all its seeds may be fine, or its very first seed may be unusable, which is a usage
-            # error instead.
+            # We do not know in advance which seeds produce the exit code that we want to test. So
+            # try until we get it.
             if ran.code == UNDECIDED:
                 break
         self.assertEqual(ran.code, UNDECIDED, ran.err)
@@ -944,8 +942,9 @@ class PlanTest(unittest.TestCase):
                 "outcome": "planned", "now": alone, "steps": [learning, both], "silent": [],
                 "behind": []})
             self.assertEqual(plan("promote", "1")["steps"], [])
-            # A node can be moved only to an address at which it already answers. So move node 1
-            # from 127.0.0.1 to localhost, which is another name for the same address.
+            # We want to test changing a node's address. The command refuses an address at which the
+            # node does not answer. So we "move" node 1 from 127.0.0.1 to localhost, where it
+            # answers too.
             address = f"localhost:{cluster.ports[1]}"
             moved = plan("move", "1", address)["steps"]
             self.assertEqual([step["moved"] for step in moved], [[{"id": 1, "address": address}]])

@@ -145,9 +145,9 @@ void warn_of_age(const Client::Done& done, NodeId node) {
   }
 }
 
-// Prints the outcome of an operation, and returns the exit code.
-// - `inc`: the flags of an increment, or null for `get`.
-// - `refused`: true if most nodes have refused this client and none has accepted it.
+// A `tallyctl inc` or `tallyctl get` has finished. This function prints its result and returns the
+// exit code. `inc` is null for `get`, and `refused` is true if the cluster denied this client
+// access.
 int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
          const IncFlags* inc, bool refused) {
   const Reason reason = client.reason_of(done);
@@ -227,9 +227,8 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
   const bool applied = done.outcome == Outcome::kOk;
   // True if the cluster does not know the key.
   const bool absent = done.reason == Reason::kNeverApplied;
-  // An unknown key does not prove that the increment was never applied, because the cluster forgets
-  // old keys. We can be sure only if tallyctl generated the key: such a key contains its creation
-  // time, and the caller has checked that it is recent.
+  // Report "never applied" only for keys that tallyctl generated, which we know to be recent. The
+  // cluster may simply have forgotten an older key.
   const bool never = absent && key.starts_with(kOwnKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;
@@ -321,9 +320,8 @@ int tell_reply(const ClusterFlags& flags, const CtlClient& client, const Client:
   return kExitRejected;
 }
 
-// Shows the result of an operation to the user, and returns the exit code. `refused` is true if
-// most nodes have refused this client and none has accepted it, for example because the cluster
-// name is wrong.
+// A callback that prints the result of an operation and returns the exit code. `refused` is true if
+// the cluster denied this client access.
 using Show = std::function<int(const CtlClient& client, const Client::Done& done, bool refused)>;
 
 // Executes one operation, waits until its outcome is known, calls `show`, and returns the exit
@@ -343,9 +341,8 @@ int operate(const ClusterFlags& flags, const Cluster& cluster, Client::Operation
     const std::string error = client.peers_error(flags.has_peers);
     if (!error.empty()) return usage_error(error);
     loop.turn(client.due());
-    // The leader may be a new node that is missing from --peers, so ask the nodes for the current
-    // members. Do this only once, or a faulty node could keep this client busy with made-up
-    // members.
+    // If we cannot find the leader, our list of nodes may be outdated, so refresh it. Do this only
+    // once, so that we cannot search forever.
     if (may_look_up && client.finds_no_leader() && monotonic_now() - begun >= kLookUpAfter) {
       may_look_up = false;
       client.learn_nodes(with_new_members(cluster).nodes);

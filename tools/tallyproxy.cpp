@@ -251,9 +251,8 @@ class Proxy {
         if (pipe->link().mode == Mode::kCut) pipe->abort();
         pipe->settle(now);
         deadline = std::min(deadline, pipe->deadline());
-        // If the node behind the proxy has died, close the proxy's listening port, so that new
-        // connections are refused. Do this before closing the broken connection, because whoever
-        // opened that connection will reconnect at once, and must be refused.
+        // If the server behind the proxy has died, stop listening right away. Otherwise, a client
+        // that reconnects would think that the server is still up.
         Link& link = pipe->link();
         const bool may_refuse = pipe->broken() && pipe->lost_target() && link.mode == Mode::kPass;
         if (may_refuse && link.listener != nullptr && refuses(link.target)) link.listener.reset();
@@ -262,10 +261,9 @@ class Proxy {
         // While a node is down, the proxy closes that node's port. This loop reopens such ports, so
         // it has nothing to do for an open port.
         if (link.listener != nullptr) continue;
-        // Start listening again once the node behind the proxy (link.target) is back. Also do so if
-        // the link is set to block traffic, because it then accepts connections whether or not the
-        // node is up. If another program has taken the port, listen() fails, and we try again
-        // later.
+        // We closed this port because the node behind it was down. Reopen it when the node is back.
+        // In the modes that simulate a network failure, the node's state must not be visible, so
+        // reopen it regardless.
         if (now >= probe_at_ && (link.mode != Mode::kPass || !refuses(link.target))) listen(link);
         deadline = std::min(deadline, now + kProbeInterval);
       }

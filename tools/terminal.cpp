@@ -29,9 +29,8 @@ std::string wrap(std::string_view line, size_t width, size_t indent) {
   while (line.size() > width - (result.empty() ? 0 : indent)) {
     const size_t room = width - (result.empty() ? 0 : indent);
     size_t end = line.rfind(' ', room);
-    // Break inside a word if there is no suitable space. A space within the first `indent`
-    // characters is not suitable, because it would leave a label, such as a timestamp, alone on its
-    // line.
+    // Cut in the middle of a word if there is no space, or if breaking at the space would leave the
+    // first line almost empty.
     if (end == std::string_view::npos || end <= (result.empty() ? indent : 0)) end = room;
     result += line.substr(0, end);
     result += "\n" + std::string(indent, ' ');

@@ -139,11 +139,9 @@ bool Client::is_last_attempt(const Request& request, const ClientResponse& respo
   // The command was not applied. Retry, unless retries are turned off or the cluster's table of
   // idempotency keys is full. That table can stay full for days.
   if (!request.maybe_applied) return !config_.retry || keys_full;
-  // We do not know whether an earlier attempt was applied, so retry until we find out. A "keys
-  // full" answer settles the question: if the command had been applied, its idempotency key would
-  // already be stored and would need no room.
-  // Only an answer with a log index counts. One without comes from a follower, whose keys may be
-  // out of date.
+  // Applying a command stores its idempotency key. So if the key cannot be stored, the command was
+  // never applied, and we can give up. Trust only the leader on this: its answers have a nonzero
+  // index.
   return keys_full && response.index != LogIndex(0);
 }
 
@@ -372,8 +370,8 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
   if (request.sequence == first_outstanding_) first_outstanding_ = 0;
   const bool answered = outcome == Outcome::kOk || outcome == Outcome::kRejected;
   if (answered && (!request.operation || request.sequence != 0)) {
-    // Record when the session was last used, so that we close it before it expires. Taking the
-    // first send time ensures that we never underestimate its idle time.
+    // Remember when the session was last used, so that we can replace it before it expires. To be
+    // safe, count from the request's first attempt.
     session_used_at_ = std::max(session_used_at_, *request.first_sent_at);
   }
   if (!request.operation) {

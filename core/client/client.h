@@ -85,8 +85,7 @@ class Client {
  public:
   // Executes a command exactly once.
   struct Execute {
-    // The encoded command. Create it with Bytes::passing(), which saves memory for short-lived
-    // data.
+    // The command to execute, already encoded as bytes.
     Bytes command;
     // A request in a session that the caller has opened with OpenSession. The caller numbers the
     // requests itself.
@@ -104,16 +103,15 @@ class Client {
       // as a Redis client. Otherwise empty.
       Origin origin = {};
     };
-    // The nodes need an id for each command, so that they do not execute a retry twice. The Client
-    // creates one, unless you set it here. To fetch an earlier result without executing anything,
-    // set that command's id and leave `command` empty.
+    // Each command needs a unique id, so that a retry is not executed twice. Leave this unset to
+    // let the Client choose the id.
+    // To look up an old result, pass the old id with an empty `command`.
     std::variant<std::monostate, Numbered, Keyed> identity = {};
   };
   // Reads from the state machine, and changes nothing.
   using Query = QueryRequest;
-  // Opens a session for a caller that wants to number its commands itself (see Execute::Numbered).
-  // To use the session, the caller needs two things: the session's number, which is returned in
-  // Done::index, and `secret`, which acts as the password.
+  // Opens a session explicitly, with `secret` as its password. When the operation finishes, the
+  // `index` field of its result holds the new session's number.
   struct OpenSession {
     // Take this from the system's random source, so that nobody else can guess the session's id.
     Bits128 secret;

@@ -83,9 +83,8 @@ bool Counters::apply(LogTime /*time*/, std::string_view command, std::string& re
     if (answer.error != CounterAnswer::Error::kNone) ++failed_count;
     append_answer(answer, reply);
   }
-  // Report failure only if the command has a single increment and that increment failed. Returning
-  // false promises that nothing has changed, but in a longer command, other increments may have
-  // succeeded.
+  // With one increment, return whether it succeeded. With several, some may have succeeded while
+  // others failed. Return true then, because false tells the caller that nothing changed.
   return count != 1 || failed_count == 0;
 }
 

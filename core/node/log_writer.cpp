@@ -37,8 +37,8 @@ void LogWriter::persist(Output& output, Time now) {
   }
   if (!output.persist.empty()) owed_.merge(output.persist);
   owed_number_ = output.persist_number;
-  // Start a write only if the previous one has finished, and there is either new data or a seal to
-  // write. (A seal is a marker on disk that says "the previous write finished".)
+  // Only one disk write can run at a time. A write also needs a reason: either there is new data,
+  // or it is time to mark the previous write as complete (to "seal" it).
   if (is_writing() || (owed_.empty() && now < seal_due_at())) return;
   const Log& log = node_.raft->log();
   write_.hard_state.reset();
@@ -59,8 +59,8 @@ void LogWriter::persist(Output& output, Time now) {
   node_.storage.write(write_);
 }
 
-// Returns when to append a "seal" to an idle log: a marker that says "the last write finished".
-// After a restart, it shows that corrupt entries are disk damage, and not an interrupted write.
+// Returns the deadline for writing a "seal", a marker that tells crash recovery that the last write
+// finished. The seal is due once the log has been idle for an election timeout.
 Time LogWriter::seal_due_at() const {
   if (!seal_owed_ || is_writing() || node_.storage.is_full()) return kNever;
   return idle_since_ + node_.config.raft.election_timeout_min;

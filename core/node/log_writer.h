@@ -37,8 +37,8 @@ class LogWriter {
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_number() const { return durable_number_; }
-  // Crash recovery knows that a write finished only if another write follows it. So an idle node
-  // adds an empty write, called a seal. Returns when to call persist() for this, or kNever.
+  // Returns the time at which persist() should mark the last write as complete on disk ("seal" it),
+  // or kNever if that is not needed.
   Time seal_due_at() const;
 
  private:
@@ -66,8 +66,8 @@ class LogWriter {
   // The content of the next write: everything that Raft has asked this node to make durable since
   // the last write began.
   Output::Persist owed_;
-  // The number of Raft's newest write request (Output::persist_number), whether or not its data is
-  // on disk yet.
+  // Raft numbers its write requests. This is the number of the newest one, which may still be
+  // waiting to be written.
   uint64_t owed_number_ = 0;
   // Raft numbers its write requests. Writing has started for all requests up to and including this
   // number, but may not have finished.
@@ -75,8 +75,8 @@ class LogWriter {
   // Raft numbers its write requests. All requests up to and including this number are on disk.
   uint64_t durable_number_ = 0;
   std::deque<SendAfter> send_after_;
-  // True if the log still needs a "seal": an empty write that marks the previous write as complete,
-  // for recovery after a crash. The node writes the seal if the log stays idle.
+  // True if the log does not yet end with a "seal", the marker that tells a restarted node that the
+  // last write was not interrupted.
   bool seal_owed_ = false;
   // The time at which the last write became durable. The log has been idle since then.
   Time idle_since_;

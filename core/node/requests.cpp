@@ -13,8 +13,8 @@ namespace {
 // bytes together, the entry is full, and the next command begins a new one.
 constexpr size_t kEntryBytes = 16 << 10;
 
-// An idle node asks the leader "am I up to date?" once every 10 election timeouts. If it later
-// loses the leader, it can tell clients roughly how old its data is.
+// How often an idle node checks with the leader that its data is still up to date: once every 10
+// election timeouts.
 constexpr int kUpToDateTimeouts = 10;
 
 // After this many election timeouts without a leader, a node refuses requests with the reason
@@ -61,14 +61,13 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       return;
     }
   }
-  // If the table of idempotency keys is full, a follower refuses the request itself. The client
-  // then gets a definite "not applied", which a follower cannot promise after forwarding.
+  // If there is no room for the request's idempotency key, refuse it without forwarding. The leader
+  // never sees it, so we can safely answer "not applied".
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
-    // Expired idempotency keys are removed only when a log entry is applied, so an idle cluster
-    // would never regain room for keys. To get a harmless log entry, ask the leader to close a
-    // nonexistent session.
+    // Nodes delete expired idempotency keys only when they apply a log entry. In an idle cluster,
+    // that would never happen. So send the leader a dummy request that creates an entry.
     if (node_.raft->leader() != kNoNode) {
       node_.send(endpoint_of(node_.raft->leader()),
                  ClientRequest{.forwarded = true, .operation = CloseSessionRequest{}});
@@ -163,9 +162,8 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
 void Requests::ask_for_read_index() {
   const Raft& raft = *node_.raft;
   if (node_.now >= ask_at_ && raft.leader() != kNoNode) {
-    // No client has read for a while, so start a dummy read. Its completion proves that this node
-    // was up to date when the read began. If the node later loses the leader, it can tell clients
-    // how old its data may be.
+    // If no client has read for a while, do a dummy read, just to confirm with the leader that this
+    // node is still up to date.
     admit_read(kNobody, ClientRequest{.operation = ReadIndexRequest{}}, /*can_confirm=*/true);
   }
   const uint64_t context = std::exchange(new_reads_context_, 0);
@@ -174,9 +172,8 @@ void Requests::ask_for_read_index() {
     node_.inputs.emplace_back(ReadRequest{context});
     return;
   }
-  // The follower normally sends its term along, to confirm that it still accepts the leader. It
-  // must not do so if the term is not on disk yet, or if its log is damaged, because it may then
-  // have forgotten a vote for a newer leader.
+  // True if this node is sure that it has not voted for a newer leader. With an unsaved term or a
+  // damaged log, it may have forgotten such a vote.
   const bool promises = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest question;
   question.request_id = context;
@@ -237,9 +234,9 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   }
   ClientResponse relayed = response;
   relayed.request_id = forward->request_id;
-  // Some refusals do not prove that the command was never executed: the network may have delivered
-  // the forwarded request twice, and the leader may have refused only one copy. For these refusals,
-  // tell the client that the outcome is unknown.
+  // The network may have delivered our forwarded request twice. The leader could then execute it
+  // once, and refuse it the other time. So a refusal such as "busy" must reach the client as
+  // "outcome unknown".
   const bool of_this_copy =
       relayed.outcome == Outcome::kNotApplied ||
       (relayed.outcome == Outcome::kRejected && refuses_one_copy(relayed.reason));
@@ -256,9 +253,8 @@ void Requests::on_read_index(const ClientResponse& response) {
     node_.note(NoteKind::forward_answer_late);
     return;
   }
-  // Older reads may still be waiting, for example because the leader's answer to them was lost. Use
-  // this answer for them too. It is recent enough, because the leader produced it after those reads
-  // arrived.
+  // Suppose we asked the leader for a read index twice, and the first reply was lost. The second
+  // reply is at least as fresh. So use it for the reads that were waiting for the first reply, too.
   const auto first_waiting = first_without_index();
   if (response.outcome != Outcome::kOk) {
     fail_reads(first_waiting, end, response.reason, response.error_msg);
@@ -268,8 +264,8 @@ void Requests::on_read_index(const ClientResponse& response) {
     read->index = response.index;
     read->by_lease = response.by_lease;
     if (read->query || read->client == kNobody) continue;
-    // This client, such as the Redis front end, runs inside this node and reads the state machine
-    // itself. It wants only the index, so answer without waiting until the log is applied that far.
+    // This client asked only for the leader's commit index, not for any data. So we can answer
+    // before that index is applied.
     answer(read->client, read->request_id, {.index = response.index});
     read->client = kNobody;
   }

@@ -93,15 +93,13 @@ class Requests {
     // machine.
     uint64_t added_record_count;
   };
-  // When no client has read for a while, the node does a dummy read to confirm that its state is
-  // still up to date (see ask_for_read_index()). Nobody waits for the answer, so the read gets this
-  // placeholder as its client address.
+  // The address that means "no client". If a read has this address, the node sends no answer.
   static constexpr Endpoint kNobody{0};
   // A read that cannot be answered yet. The node must first learn the leader's commit index (the
   // "read index"), and then apply the log up to that index.
   struct WaitingRead {
-    // Before it answers a read, the node asks the leader how far the log is committed. This is the
-    // id of that request. Reads that arrive together share one request.
+    // Each read needs the leader's commit index. To save messages, the node fetches it once for a
+    // whole group of reads. This is the id of the group.
     uint64_t context = 0;
     Endpoint client;
     uint64_t request_id = 0;
@@ -162,16 +160,15 @@ class Requests {
   // before a restart may still arrive and must not match new requests.
   uint64_t next_context_;
   std::deque<WaitingWrite> writes_;
-  // The state machine may hold only a limited number of records. Many waiting writes could each
-  // fit, but exceed the limit together. So the node counts here how many records they may add.
+  // An upper bound on how many records the pending writes will add to the state machine. Used to
+  // enforce the limit on the number of records.
   uint64_t awaited_record_count_ = 0;
   // The reads that wait for an answer, oldest first. Each read first waits to learn its read index:
   // the last log entry that its answer must include. It then waits until this node has applied that
   // entry.
   std::deque<WaitingRead> reads_;
-  // Before it answers a read, the node must ask the leader how far the log is committed. It asks
-  // only once for all reads that arrive during one Node::wake(). This is the id of that request, or
-  // 0 if no read has arrived yet.
+  // Reads are grouped so that one request to the leader serves them all. This is the current
+  // group's id, or 0 if the group is empty.
   uint64_t new_reads_context_ = 0;
   // The time of the next dummy read. When no clients are reading, the node does such a read from
   // time to time, to confirm that it has not fallen behind the leader (see ask_for_read_index()).

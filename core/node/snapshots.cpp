@@ -84,8 +84,9 @@ void Snapshots::drop() {
 Time Snapshots::deadline(Time now) const {
   if (is_reading_state()) return now;
   Time deadline = kNever;
-  // An overdue snapshot needs no timer. It is waiting for another event, such as the end of an
-  // earlier snapshot, and that event will wake the node.
+  // A snapshot may be unable to start on time, for example because the previous one is still being
+  // written. A deadline in the past would then cause a busy loop. So use `due_at_` only if it is in
+  // the future.
   if (due_at_ > now) deadline = due_at_;
   if (node_.storage.is_full()) deadline = std::min(deadline, std::max(room_due_at_, now));
   return deadline;

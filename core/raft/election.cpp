@@ -162,9 +162,8 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
     return;
   }
   note(NoteKind::transfer_received, from);
-  // A new leader normally delays its commits while an old leader may still answer reads on its own
-  // (a lease). After a handover, no delay is needed: the old leader has given up its lease, and all
-  // earlier leases have ended.
+  // A new leader normally waits for the old leader's lease to expire. After a handover there is no
+  // need, because the old leader gave up its lease.
   leases_end_at_ = Time::min();
   // The leader has asked this node to take over, so start the election without a pre-vote. A
   // pre-vote would fail, because the other nodes refuse it while they still hear from a leader.

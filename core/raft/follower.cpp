@@ -185,9 +185,8 @@ void Raft::leave_new_entries(NodeId from, AppendRequest& request) {
     return entry.index > log_.last_index() || log_.term_at(entry.index) != entry.term;
   };
   const auto takes_room = [&](const Entry& entry) {
-    // Every new entry needs free disk space, except for a no-op entry, which goes into reserved
-    // space. The exception exists because a new leader cannot commit or answer reads until a quorum
-    // has stored its no-op entry.
+    // A new leader cannot start working until a quorum has stored its no-op entry. So we reserve
+    // disk space for no-op entries, and accept them even when the disk is full.
     return is_new(entry) && entry.type != EntryType::kNoop;
   };
   const auto first = std::find_if(request.entries.begin(), request.entries.end(), takes_room);
@@ -252,9 +251,8 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
 // After installing the leader's snapshot, it must also wait until its old log is deleted from the
 // disk.
 bool Raft::may_acknowledge() const {
-  // After installing a snapshot, acknowledge nothing until the old log is deleted from the disk.
-  // Otherwise, a restart with a damaged snapshot file would fall back to the old log. That log
-  // looks intact, so the node would not notice that acknowledged entries are missing.
+  // After installing a snapshot, acknowledge nothing until the old log is deleted ("reset"). Until
+  // then, a restart could silently bring back the old log.
   const auto is_reset = [](const Persisting& write) { return write.reset; };
   return durable_hard_state_.term == term() && !persist_owed_.reset &&
          std::none_of(persisting_.begin(), persisting_.end(), is_reset);
@@ -301,8 +299,8 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // `request` says when the repair is complete, for example "once you have everything up to index
 // 100". This function remembers that index. It does nothing if no repair is under way.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
-  // The leader tells us how far to restore our damaged log. A delayed message about an earlier
-  // repair could make us stop too early. So accept only a message about the current repair.
+  // Each repair of a damaged log has its own id. Ignore a request with a different id, because its
+  // `repair_index` is out of date.
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
     note(NoteKind::repair_index_known, from, request.repair_index.value());
@@ -378,9 +376,8 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
   }
   const bool is_held = log_.holds(last) && durable_index_ >= last.index;
   if (!is_held && is_leader()) {
-    // This node is the leader, but the snapshot that it has received covers committed entries that
-    // are missing from its log. Honest nodes never elect a leader that lacks committed entries, so
-    // somebody must have forged a message. Step down.
+    // This should be impossible: a leader never needs another node's snapshot to catch up. Only a
+    // forged message can lead here, so report it and step down.
     note(NoteKind::impossible_snapshot, kNoNode, last.index.value());
     become_follower(term(), kNoNode);
   }

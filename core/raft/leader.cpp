@@ -472,10 +472,8 @@ void Raft::confirm_repairs() {
     // In other cases, a quorum is enough.
     const uint64_t confirmed =
         progress.votes_lost ? round_confirmed_by_all_except(progress) : round_confirmed();
-    // The follower must get back every committed entry, and `repair_index` tells it where they end.
-    // But if a newer leader has replaced this one, more entries may be committed than this node
-    // knows of. So do not set the index until the other nodes have confirmed that this node still
-    // leads.
+    // Before telling the follower how many entries it must restore, confirm that we are still the
+    // leader. A newer leader may have committed more.
     if (progress.repair_round > confirmed) continue;
     progress.repair_index = progress.repair_asked;
     note(NoteKind::follower_repair_index, progress.id, progress.repair_index.value());
@@ -527,8 +525,8 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
   // that the two logs could have in common. Only entries that compaction has not deleted are
   // searched.
   LogIndex agree = log_.last_index_not_above(reply.conflict_index, reply.conflict_term);
-  // We have gone back to the start of our log, and the terms still differ. Go back one more: when
-  // the next entry to send is already deleted, the leader sends a snapshot instead.
+  // If even the oldest term that we still know does not match, treat the follower as too far
+  // behind. It will then get a snapshot.
   if (agree == log_.base_index() && log_.term_at(agree) > reply.conflict_term) agree = agree - 1;
   progress.state = Progress::State::kProbe;
   progress.probe_outstanding = false;
@@ -651,13 +649,12 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   }
   if (progress.next_index > log_.last_index()) progress.entries_due_at = kNever;
   if (!heartbeat_due) return;
-  // A heartbeat can overtake entries that were sent a moment ago. So it must not use one of these
-  // entries as its prev_log_index, or the follower would refuse the heartbeat although nothing was
-  // lost.
+  // Check whether we have just sent entries. They may still be in transit, so it is too early to
+  // ask the follower if they arrived.
   const bool fresh =
       !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
-  // Normally, the heartbeat refers to the last entry sent. If that entry was lost, the follower
-  // refuses the heartbeat, and the leader learns of the loss.
+  // To detect lost messages, the heartbeat names an entry that the follower should have by now. The
+  // follower refuses the heartbeat if that entry is missing.
   const LogIndex known = fresh ? progress.match_index : progress.next_index - 1;
   // The heartbeat has no entries, so the follower can answer without waiting for its disk.
   send_append(progress, std::max(known, log_.base_index()), /*with_entries=*/false);
@@ -829,7 +826,9 @@ std::vector<Raft::Follower> Raft::followers() const {
 
 // Reports to the caller of step() which waiting reads may now be answered.
 void Raft::confirm_reads() {
-  // Like reads, repairs of damaged logs wait for confirmation that this node still leads.
+  // This function runs when followers may have confirmed that we are still the leader. Reads are
+  // not the only thing waiting for that. Repairs of damaged logs wait for it too, so handle them
+  // here.
   confirm_repairs();
   std::deque<Leadership::PendingRead>& reads = leading_->pending_reads;
   if (reads.empty()) return;

@@ -40,14 +40,12 @@ struct Leadership {
     std::deque<LogIndex> inflight;
     // When the leader last sent log entries to this follower. Used only in the state kPipeline.
     Time appended_at;
-    // When match_index last increased. Suppose the follower has acknowledged entry 10, and then a
-    // refusal says that entry 10 is missing. If the refused append was sent after this time, the
-    // follower has really lost the entry. Otherwise, the refusal may just be older than the
-    // acknowledgement.
+    // Replies can arrive out of order, so an old "I lack entry 10" can arrive after "I have entry
+    // 10". That must not be mistaken for data loss. To tell which reply is newer, the leader
+    // records when match_index last increased.
     Time matched_at;
-    // When the leader began to send entries to this follower without waiting for answers (the state
-    // kPipeline). If the follower refuses an append that was sent before this time, the refusal is
-    // out of date, and the leader ignores it. Unused in other states.
+    // The time at which normal replication (kPipeline) began for this follower. It lets the leader
+    // ignore late rejections of messages that were sent before then.
     Time pipeline_since;
     // True if the leader briefly holds back new entries from this follower and then sends them
     // together, so that the follower syncs its disk less often. The leader does this for followers
@@ -93,10 +91,9 @@ struct Leadership {
     // ignores answers to messages that it sent before this time, because these answers may
     // acknowledge the lost entries.
     Time loss_known_at = Time::min();
-    // A follower with a damaged log must get back all committed entries, but only the current
-    // leader knows which those are. So the leader first checks that it has not been replaced: it
-    // sends heartbeats with this number, and waits for a quorum to answer. Then it tells the
-    // follower up to which index to restore the log.
+    // Heartbeats are numbered. When a follower reports a damaged log, the leader stores the next
+    // heartbeat's number here. The repair waits until a quorum has answered that heartbeat, because
+    // only the current leader may repair a log.
     uint64_t repair_round = 0;
     // The follower must restore its damaged log up to this index. The leader sends the index only
     // after a quorum confirms that it still leads, because a newer leader may have committed more.

@@ -34,8 +34,8 @@ void MemberLists::add_report(NodeId from, MemberList list) {
   reports_[from] = std::move(list);
 }
 
-// Returns true if the node `from` may send us its list of members. Only members may do so. We check
-// both our own list and its backup on disk.
+// Returns true if we should accept a membership update from this sender. We accept updates only
+// from members, so that strangers cannot fill our memory.
 bool MemberLists::may_report(NodeId from) const {
   if (from == kNoNode || find_in(own_, from) != nullptr) return true;
   const auto stored = reports_.find(kNoNode);

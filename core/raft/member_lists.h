@@ -45,10 +45,8 @@ class MemberLists {
   // The list from the node's own log.
   const MemberList& own() const { return own_; }
   void set_own(MemberList list);
-  // Stores a list of members, and replaces the previous list from the same source. There are two
-  // kinds of source:
-  // - Another node: `from` is its id. The list is ignored if that node is not a member.
-  // - This node's own backup on disk, which it keeps in case its log is lost: `from` is kNoNode.
+  // Records who is in the group according to node `from`, replacing its previous report. Reports
+  // from non-members are ignored. `from` is kNoNode if we read the list from our own disk.
   void add_report(NodeId from, MemberList list);
 
   // This node may have missed a change of the members. So this function looks for `id` not only in
@@ -72,9 +70,8 @@ class MemberLists {
   bool may_report(NodeId from) const;
 
   MemberList own_;
-  // The newest list of members that each other node has reported, by the sender's id. The map also
-  // holds the backup list from this node's own data directory. That list has no sender, so its key
-  // is kNoNode.
+  // The latest member lists from sources other than our log. The key is the node that sent the
+  // list, or kNoNode if we read it from disk.
   std::map<NodeId, MemberList> reports_;
 };
 

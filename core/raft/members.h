@@ -88,10 +88,10 @@ class Members {
   // new voters are included.
   bool is_voter(NodeId id) const { return votes_in(members_, id) || votes_in(previous_, id); }
 
-  // Begins a change of the members to `next`, and returns the list to write to the log. If the
-  // voters change, that list holds both the old and the new members. The leader later ends the
-  // change with without_previous().
-  // REQUIRES: members_error(next) is empty, !is_changing().
+  // Raft cannot switch to different voters in one step. So if `next` has different voters, this
+  // function returns a transitional list with both the old and the new members. Otherwise, it
+  // simply returns `next`.
+  // REQUIRES: `next` is valid (see members_error()), and no change is in progress.
   Members change_to(std::vector<Member> next) const;
   // During a change of the voters, this object holds both the old and the new members. Returns a
   // copy with only the new members. The leader writes this copy into the log to end the change.

@@ -10,16 +10,18 @@
 
 namespace tally {
 
-// If most nodes are lost for good, a surviving node can continue as a group of one. This is the
-// term, the vote and the log entries that it must write to its disk to do so.
+// When most nodes are permanently lost, the group can no longer elect a leader. To recover, one
+// survivor removes all other members. This struct holds the term, vote and log entries that it must
+// save for that.
 struct NewGroup {
   HardState hard_state;
   std::vector<Entry> entries;
 };
 
-// Returns what the node `self` must write to its log to become the only member of its group. The
-// other arguments are its current term, its last entry, and the members in its log.
-// REQUIRES: `members` contains this node and at least one other node.
+// After most nodes are permanently lost, the survivor `self` must continue alone. Given its current
+// term, last entry and member list, this function returns log entries that remove all other
+// members. The caller must save the result to disk.
+// REQUIRES: `members` contains `self` and at least one other node.
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,
                         const Member& self);
 

@@ -361,8 +361,9 @@ void Raft::forget_members_after(LogIndex last) {
   while (members_at_.back().index > last) members_at_.pop_back();
 }
 
-// Remembers not to commit anything as a new leader until `lease` has passed. The old leader may
-// answer reads for that long, and would not see the new writes.
+// The leader has told us that it may answer reads on its own for the duration `lease`. If we won an
+// election and committed writes in that time, it would return stale data. So remember how long we
+// must wait.
 void Raft::expect_lease(Duration lease) {
   if (lease <= Duration(0)) return;
   // `lease` may come from a forged message. So cap it at one election timeout, the longest that a

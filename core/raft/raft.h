@@ -564,10 +564,12 @@ class Raft {
   uint64_t round_confirmed_by_all_except(const Progress& progress) const;
   Time quorum_contact_at() const;
   LogTime log_time_now() const;
-  // Returns the highest value, such as a log index, that a quorum has reached. `own` is the
-  // leader's value, and get(progress) returns a follower's value. A follower with a damaged log
-  // must not count, so it gets the value `least`.
-  // REQUIRES: `least` is the lowest possible value, such as LogIndex(0).
+  // Returns the highest value that a majority has reached. For example, if three nodes have the log
+  // indexes 9, 7 and 4, the result is 7.
+  // - `own`: the leader's value.
+  // - `least`: the lowest possible value, used for followers that must not count because their log
+  //   is damaged.
+  // - `get`: returns a follower's value.
   template <class Value, class Get>
   Value quorum_value(Value own, Value least, Get get) const;
 
@@ -610,10 +612,8 @@ class Raft {
   // Other nodes do not hand leadership over to it.
   Time unfit_until_ = Time::min();
 
-  // What must be written to disk when the current call of step() ends (see Output::persist).
-  //
-  // `hard_state` starts as true, so that the term and the vote are written again after start-up.
-  // The node may have read them from the operating system's cache, so they may not be on disk yet.
+  // The pending disk writes. Initially, these include the term and vote, because the values read at
+  // startup may never have been synced to disk.
   Output::Persist persist_owed_{.hard_state = true};
   // The number of the newest persist request (see Output::persist).
   uint64_t persist_number_ = 0;
@@ -666,9 +666,9 @@ class Raft {
 
   // What this node needs to remember only as the leader. Empty while it does not lead.
   std::optional<Leadership> leading_;
-  // A leader tries to hand leadership over to a follower with a higher priority (see
-  // maybe_yield()). After each attempt, it waits for yield_pause_. This wait ends at the time
-  // yields_from_. Both fields keep their values when this node steps down.
+  // A leader tries to hand leadership over to a follower with a higher priority. Each attempt
+  // blocks writes, so the leader waits between attempts. These two fields say when the wait ends
+  // and how long it is.
   Time yields_from_;
   Duration yield_pause_{};
 };

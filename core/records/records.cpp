@@ -60,9 +60,8 @@ std::string changed_labels(std::string_view labels, const RecordRequest& request
   if (request.verb == RecordRequest::Verb::kMerge) {
     for_each_label(labels, [&](std::string_view label) {
       const size_t equals = label.find('=');
-      // `all` starts out with the labels that the command sets or removes (a removal is stored as
-      // nullopt). Now add the record's old labels. emplace() skips keys that are already there, so
-      // an old label survives only if the command does not mention it.
+      // Merge the record's existing labels with the requested changes. The changes are already in
+      // `all`, and they win because emplace() never overwrites.
       all.emplace(label.substr(1, equals - 1), label.substr(equals + 1));
     });
   }

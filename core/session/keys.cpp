@@ -38,8 +38,8 @@ void Keys::set_time(LogTime now) {
   while (!deadlines_.empty() && deadlines_.front().at < now_) {
     std::pop_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
     const auto key = keys_.find(deadlines_.back().key);
-    // Check the key's own removal time too, because this deadline may be out of date. A new command
-    // may have reused the key since the deadline was set, and then the key must stay longer.
+    // This key was scheduled for removal. But a client may have used it again since then, which
+    // extends its lifetime. So remove the key only if its current lifetime is over.
     if (key != keys_.end() && key->second.forgotten_at < now_) remove(key);
     deadlines_.pop_back();
   }
@@ -101,8 +101,9 @@ void Keys::execute(const LogCommand& request, LogIndex index, StateMachine& mach
 
 void Keys::add(const Bits128& id, Key&& key) {
   hash_sum_ += hash_of(id, key);
-  // Each client IP address (`origin`) may store only a limited number of keys, so keep a count.
-  // Skip this for 0, which stands for an unknown address or one that is exempt from the limit.
+  // A single client could fill the whole table with its keys. To prevent that, we count and limit
+  // the keys from each IP address (`origin`). Unknown and exempt addresses have origin 0, and are
+  // not counted.
   if (key.origin != Origin(0)) ++share_counts_[share_of(key)];
   deadlines_.push_back({.at = key.forgotten_at, .key = id});
   std::push_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());

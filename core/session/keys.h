@@ -65,10 +65,8 @@ class Keys {
     // When this idempotency key expires, measured by the timestamps in the log. A command that
     // arrives later with the same key is treated as a new command, and is executed.
     LogTime expires_at;
-    // When the nodes forget this key completely, which is some time after it expires. A client that
-    // asks "was the command with this key applied?" is told:
-    // - "expired", between the expiry and this time.
-    // - "never applied" after this time, even if the command was applied.
+    // The time at which this key is deleted. It is kept for a while after it expires, so that late
+    // queries get "expired" instead of a misleading "never applied".
     LogTime forgotten_at;
     // The IP address of the client that first used this idempotency key.
     Origin origin;
@@ -79,8 +77,8 @@ class Keys {
   // block questions. This struct identifies one quota.
   struct Share {
     Origin origin;
-    // Selects which of the address's two quotas is meant: true for questions ("was my command
-    // executed?"), false for commands.
+    // True for requests that only ask "was my command executed?". They are counted separately from
+    // requests that execute a command.
     bool is_question = false;
     auto operator<=>(const Share&) const = default;
   };

@@ -25,9 +25,10 @@ void Remembered::execute(LogTime now, std::string_view command, LogIndex index,
 }
 
 void Remembered::repeat(std::string_view command, Answer& out) const {
-  // Check that the client repeats the same command. Skip this if it sends no command and only asks
-  // for the result. Also skip it if the client was told "never applied": that answer must stay
-  // true, whatever command arrives later.
+  // The client gets the stored answer if any of these is true:
+  // - It sent no command, and only wants the result.
+  // - The request was cancelled before it ran (kNeverApplied).
+  // - It sent the same command as before.
   const bool same = command.empty() || answer.reason == Reason::kNeverApplied ||
                     command_hash == XXH3_64bits(command.data(), command.size());
   if (!same) {

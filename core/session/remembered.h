@@ -32,9 +32,9 @@ struct Remembered {
   // executed any more, and the client can rely on the answer.
   void execute(LogTime now, std::string_view command, LogIndex index, StateMachine& machine);
 
-  // Answers a repeated request with the stored answer, marked as a duplicate. If the request
-  // contains a different command than the first time, rejects it with kOtherCommand instead. Empty
-  // commands are not compared.
+  // A client may send a request twice, but the command must run only once. So this function puts
+  // the stored answer in `out`, marked as a duplicate. If the client has sent a different command
+  // this time, `out` gets an error instead.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

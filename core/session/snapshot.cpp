@@ -18,8 +18,8 @@ enum ItemKind : uint64_t { kStart = 1, kSession = 2, kKey = 3, kMachine = 4, kEn
 // Even a tiny snapshot item takes time to process. So when we limit the work per call, each item
 // counts as at least this many bytes.
 constexpr size_t kItemWorkBytesMin = 16;
-// A piece of a snapshot is cut off at max(piece_bytes, kCutBytes) bytes, even in the middle of an
-// item.
+// Snapshots are sent in pieces. A value larger than this may be split across several pieces, so
+// that no piece gets too large.
 constexpr size_t kCutBytes = 64 << 10;
 // Each item of a snapshot begins with its length, which takes at most this many bytes.
 constexpr size_t kNumberBytesMax = 10;
@@ -76,8 +76,8 @@ size_t SnapshotReader::add_next_item() {
       break;
     case Stage::kDone: break;
   }
-  // We got no data for the snapshot this time, for example because the state machine is not ready
-  // yet. The caller will simply try again.
+  // The read above may have produced no data, for example because the state machine is still
+  // preparing it. That is not an error. Report 0 bytes, and the caller will try again.
   if (item_.empty()) return 0;
   bytes_.erase(0, std::exchange(taken_bytes_, 0));
   put_number(item_.size() + 1, bytes_);
@@ -89,9 +89,8 @@ size_t SnapshotReader::add_next_item() {
 bool SnapshotReader::take_piece(std::string& piece) {
   while (!fill(piece_bytes_)) {
   }
-  // Take the buffered bytes as the next piece of the snapshot, but limit its size. A single value
-  // in the buffer can be huge, such as the whole state of a state machine. Whatever does not fit
-  // goes into the next piece.
+  // Copy the next chunk of the snapshot into `piece`. Limit its size, so that a huge value is
+  // spread over several pieces.
   piece.assign(bytes_, taken_bytes_, std::max(piece_bytes_, kCutBytes));
   taken_bytes_ += piece.size();
   return stage_ == Stage::kDone && taken_bytes_ == bytes_.size();

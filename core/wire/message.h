@@ -51,19 +51,16 @@ struct AppendRequest {
   // When the leader sent this message, by the leader's clock. The follower copies this time into
   // its answer, so that the leader knows how recently it had contact with the follower.
   Time sent_at;
-  // For how much longer a leader may answer reads without asking its followers, or 0 if leases are
-  // not used. To keep those reads from being stale, a newly elected leader commits nothing until
-  // this time has passed.
+  // With a lease, a leader answers reads without asking its followers, so it may not notice that it
+  // was replaced. Its successor must therefore wait for the lease to end before committing writes.
+  // This field says how long to wait, or is 0 without leases.
   Duration lease{};
   // A follower with a damaged log picks an id for its repair, and the leader copies the id into
   // this field. The follower checks the id, because a delayed message could belong to an earlier
   // repair. Normally 0.
   uint64_t repair = 0;
-  // Tells a follower with a damaged log: "Restore your log up to this index and sync it, and you
-  // will have all your committed entries back."
-  //
-  // Only the current leader knows how much is committed. So the sender first checks with a quorum
-  // that it still leads, and sends 0 until then.
+  // A follower with a damaged log is fully repaired once it has all entries up to this index on
+  // disk. 0 means "not known yet".
   LogIndex repair_index;
   std::vector<Entry> entries;
 };
@@ -234,9 +231,9 @@ struct OpenSessionRequest {
   // A password for the new session, so that other clients cannot use the session. It must be hard
   // to guess, so clients must take it from the operating system's random number generator.
   Bits128 secret;
-  // Nodes need sessions too, for example to serve Redis clients. So some sessions are reserved for
-  // nodes, and a node sets this flag to be allowed one of them. The flag is ignored if a client
-  // sets it.
+  // Nodes open sessions too, for example on behalf of Redis clients. This must work even when
+  // ordinary clients have hit the session limit. So this flag gives access to a few reserved
+  // sessions, and is honored only for nodes.
   bool for_node = false;
 };
 
@@ -252,8 +249,7 @@ struct ExecuteRequest {
   // The client has received the answers to all requests whose sequence numbers are lower than this.
   // So the nodes no longer need to store these answers.
   uint64_t first_outstanding = 0;
-  // The command for the state machine. It is short-lived, so create it with Bytes::passing(), the
-  // allocator for temporary data.
+  // The command for the state machine to execute.
   Bytes command;
 };
 
@@ -279,9 +275,8 @@ struct ExecuteOnceRequest {
   // executed: the client only asks for the result of an earlier request with the same idempotency
   // key.
   Bytes command;
-  // The client's IP address, so that the nodes can limit the number of idempotency keys per
-  // address. The client cannot choose this value: the first node that receives the request
-  // overwrites it. 0: the limit per address does not apply.
+  // The client's IP address, filled in by the receiving node. Nodes limit how many idempotency keys
+  // each address may use. Address 0 is exempt.
   Origin origin = {};
 };
 
@@ -373,8 +368,7 @@ struct ClientResponse {
   // refused. It is 0 if the write never reached the log. For a read, the answer shows the state as
   // of this index.
   LogIndex index = {};
-  // The term of the log entry at `index`, or 0 if the node has already removed that entry from its
-  // log. The client can use the term and the index as a Token in a later query.
+  // The term of the log entry at `index`, or 0 if the node has already deleted that entry.
   Term term = {};
   // Only for reads: this answer is out of date by at most this long. For example, an age of 2
   // seconds means that the answer may lack the writes of the last 2 seconds.

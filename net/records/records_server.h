@@ -26,9 +26,9 @@ int record_request_of(const HttpRequest& http, std::string& text);
 
 class RecordsServer final : public FrontEnd {
  public:
-  // An endpoint is a number that serves as the return address of a request to the Raft node. This
-  // server uses kFirstEndpoint for queries, and kFirstEndpoint + 1, + 2 and so on for commands. The
-  // node must pass every answer for one of these addresses to on_response().
+  // This server talks to the Raft node like a client, so it needs client addresses (endpoints). All
+  // addresses from this number up are reserved for it. Responses to these addresses must be passed
+  // to on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{3} << 62};
 
   // The callback with which this server passes a request to the Raft node in the same process.

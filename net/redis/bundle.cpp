@@ -8,8 +8,9 @@ namespace {
 // When a RedisBundle is cleared, buffers of up to this many bytes are kept, so that the next
 // commands need no new allocation. Larger buffers are freed.
 constexpr size_t kKeptBytes = 256;
-// Large commands count more towards the limit on commands in progress, because the cluster must
-// store their long replies. For example, an MGET of 32 counters counts as 1 + 32 / 16 = 3 commands.
+// The server limits how many commands may run at once. Commands that access many counters need more
+// memory for their replies, so they count extra. With 16 counters, a command counts twice; with 32,
+// three times.
 constexpr size_t kOperationsPerWeight = 16;
 
 void put_value(int64_t value, bool resp3, std::string& out) {

@@ -43,9 +43,8 @@ class RedisBundle {
   // The number of commands that were added. In a transaction, EXEC is counted but MULTI is not. For
   // example, "MULTI, INCR a, INCR b, EXEC" counts as 3.
   size_t size() const { return replies_.size(); }
-  // Returns the total weight of the commands in this bundle. The server limits how much weight may
-  // be in progress at once. An ordinary command weighs 1. A transaction or a read of many counters
-  // weighs more (see kOperationsPerWeight).
+  // Returns the cost of these commands, which the server uses to limit its load. A simple command
+  // costs 1, and a large one costs more.
   size_t weight() const { return weight_; }
   // The number of increments in the bundle, including those in transactions.
   size_t increment_count() const { return increment_count_; }

@@ -118,11 +118,9 @@ Permission RedisServer::permission_of(const Connection& connection) {
   return identity == nullptr ? permission : std::min(permission, identity->permission);
 }
 
-// Decides which error a client gets for `command`:
-// - Logged in, but without the permission: NOPERM.
-// - Not logged in: NOAUTH.
-// - Not logged in, but the command needs no login (like AUTH): no error, so an empty string.
-// REQUIRES: one of these three cases applies.
+// Call this only if the client is not logged in, or lacks the permission for `command`. Returns the
+// error message to send. Some commands, such as AUTH, work without a login, so they get an empty
+// string.
 std::string RedisServer::permission_error(const Connection& connection,
                                           const RedisCommand& command) {
   if (connection.user != nullptr) {

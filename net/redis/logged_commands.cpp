@@ -26,9 +26,9 @@ constexpr size_t kBundleBytes = size_t{16} << 10;
 // counters. All its results come back in a single reply, which must not get too long.
 constexpr size_t kTransactionSizeMax = 4096;
 constexpr size_t kTransactionBytesMax = kCommandBytesMax - kBundleBytes;
-// Reads normally stay out of the log. But if a client sends "INCR a, GET b", the server puts both
-// into one log entry, which saves a request to the leader. It adds at most this many reads per
-// increment, because many reads are cheaper to answer from memory.
+// Clients often send reads right after an increment, as in "INCR a, GET b". The server handles them
+// all in one log entry, to save a round trip. Log entries are expensive, so each increment may
+// bring along at most 8 reads.
 constexpr size_t kReadsPerIncrement = 8;
 
 // Adds PING or ECHO to a transaction. Many client libraries send PING from time to time to check

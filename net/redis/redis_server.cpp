@@ -271,9 +271,8 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes, Al
 // commands that are waiting.
 void RedisServer::wait_for_index(Connection& connection, size_t bytes) {
   connection.reads = true;
-  // A read must see every write that finished before the read arrived. So the read index that we
-  // are about to request is safe only for the reads that are already here. Record where they end in
-  // the client's input.
+  // Mark the current end of the client's input. Once this node has caught up with the leader, it
+  // answers only the GETs before this mark. Later GETs may need newer data.
   connection.read_bytes = bytes;
   connection.read_by = now_ + config_.limits.request_timeout;
   readers_look_at_ = std::min(readers_look_at_, connection.read_by);

@@ -121,9 +121,8 @@ struct RedisCounts {
 
 class RedisServer final : public FrontEnd {
  public:
-  // Each request to the node carries a number that identifies its sender, called an endpoint. The
-  // Redis server uses the numbers from kFirstEndpoint up to just below
-  // RecordsServer::kFirstEndpoint. The node must answer requests from these endpoints by calling
+  // The Redis server talks to the Raft node like a client, so it needs client addresses
+  // (endpoints). Its addresses start at this number. Responses to these addresses must be passed to
   // on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{1} << 63};
 
@@ -168,9 +167,8 @@ class RedisServer final : public FrontEnd {
     // limit the number of sessions per address (see net/tcp/held_sessions.h). Empty if the client's
     // sessions are not limited.
     std::optional<Origin> origin = {};
-    // A hash of the counter name in the client's command, used to detect that the client has named
-    // the wrong counter. It is set only when the client looks up an earlier increment by session
-    // and sequence number (TALLY.OUTCOME). Otherwise, it is 0.
+    // When a client asks "was my increment number 7 of counter X applied?", this is the hash of X.
+    // It is 0 for all other commands.
     uint32_t name_hash = 0;
     // The outcome of the command, or empty if it is not finished.
     std::optional<Client::Done> done = {};
@@ -205,11 +203,8 @@ class RedisServer final : public FrontEnd {
     bool reads = false;        // waiting for a read index; in the list `readers_` or `asking_`
     bool bundle_sent = false;  // `bundle` was sent to the node and is not answered yet
     bool bundle_closed = false;  // no further command may be added to `bundle`
-    // True if the client has sent WATCH, which Tally does not support. The client may send its
-    // transaction before it sees the error, so EXEC must fail, too. EXEC, DISCARD and UNWATCH
-    // reset the flag.
-    //
-    // Failing MULTI would not help: the commands after it would run outside any transaction.
+    // True if the client has sent WATCH, which Tally does not support. Its next transaction then
+    // fails, rather than run without the protection it expects.
     bool relies_on_watch = false;
     // The index of this connection's session in the server's session pool. Valid only while the
     // connection has unfinished commands.

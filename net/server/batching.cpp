@@ -14,9 +14,8 @@ constexpr Duration kGatherMax = std::chrono::milliseconds(2);
 // these requests, to write them to disk together. It skips the wait if it has answered more clients
 // than this, because that would take too long.
 constexpr size_t kAnsweredMax = 24;
-// After committing, say, 5 requests, the leader waits briefly for 5 new ones, to write them to disk
-// together. If fewer arrive, that is a miss. After 8 misses in a row, the leader concludes that
-// waiting does not pay off, and tries it only occasionally (see kSkippedMax).
+// The leader waits briefly for more requests, so that it can write them to disk together. A wait is
+// a miss if too few requests arrive. After 8 misses in a row, the leader skips most waits.
 constexpr uint64_t kMissedMax = 8;
 // When waiting for more requests has stopped paying off, the leader waits only once in 64 times, to
 // see whether it helps again.

@@ -36,9 +36,8 @@ class Batching {
     Time began;
     Time ended;
     bool heard;  // the server has read from clients in this iteration
-    // An estimate of how many clients got an answer in this iteration. Five answers on one client
-    // connection count as one client. Five answers to requests that a follower has forwarded count
-    // as five, because they may be for five different clients.
+    // Clients that have just been answered will probably send new requests soon. This is an
+    // estimate of how many such clients there are.
     size_t answered_count;
     bool leads;              // this node is the leader, and is not handing over leadership
     LogIndex last;           // the index of the last log entry
@@ -67,9 +66,8 @@ class Batching {
   void release(uint64_t kept);
 
  private:
-  // Waiting for more requests can save disk writes, but wastes time if none arrive. Returns true if
-  // waiting has helped recently. Otherwise, returns true only occasionally, to test whether it
-  // helps again.
+  // Returns true if it is worth waiting for more requests before the next disk write. It is worth
+  // it if waiting has helped recently, or if it is time to try again.
   bool take_chance();
 
   Time deaf_until_ = Time::min();
@@ -79,8 +77,8 @@ class Batching {
   uint64_t wanted_ = 0;         // the number of requests to wait for; 0: do not wait
   Time keeps_until_ = kNever;
   uint64_t missed_count_ = 0;  // consecutive waits in which fewer than wanted_ requests arrived
-  // The number of times in a row that the leader did not wait for a larger batch, because waiting
-  // had not helped recently.
+  // The leader normally waits for more requests before it writes to disk. If that has not helped
+  // lately, it skips the wait. This counts the consecutive skips.
   uint64_t skipped_count_ = 0;
 };
 

@@ -62,9 +62,7 @@ struct ServerOptions : NodeLimits {
   // running group.
   bool join = false;
   uint64_t connection_count_max = 20'000;  // maximum number of clients on each port
-  // How many connections one IP address may have to each port. 0 means no limit. One address still
-  // cannot lock others out: when a port is full, the address with the most connections loses one to
-  // make room for a new client (see net/tcp/client_slots.h).
+  // The maximum number of connections per IP address on each port, or 0 for no limit.
   uint64_t address_connection_count_max = 0;
   std::string commit;                    // the git commit from which the program was built
   uint16_t wire_version = kWireVersion;  // newest message format that this node uses

@@ -26,9 +26,8 @@ constexpr Duration kTellProgress = std::chrono::seconds(1);
 // A log can lose entries, for example when an old backup is restored. To detect this, each node
 // keeps track of how far every node's log has grown. It saves these numbers at least this often.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// When a peer stops or starts, this node waits this long and then saves the peer's count of log
-// writes. The wait gives a restarted peer time to report its count. The saved count reveals if the
-// peer is later restored from an outdated backup.
+// Nodes save each other's log sizes to detect data loss. After a peer stops or starts, wait this
+// long before saving, so its latest size can arrive.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
@@ -124,8 +123,8 @@ bool has_several_operations(const ClientRequest& request) {
   if (command == nullptr) return false;
   std::string_view rest = command->view();
   Increment first;
-  // If not even the first operation can be parsed, return false. The node rejects malformed
-  // commands later, with the right error message.
+  // An empty or malformed command is not this function's concern. The node will reject it later,
+  // with the right error message.
   if (rest.empty() || !take_operation(rest, first)) return false;
   return !rest.empty();  // take_operation() has removed the first operation
 }
@@ -289,9 +288,8 @@ std::string HostedGroup::start_node() {
   node_->start();
   disk_->deliver();
   if (!node_->running()) {
-    // Suppose this group has stored counters, but --groups now says that it stores records. The
-    // node then cannot parse its data, and reports that a newer release must have written it. That
-    // is misleading, so also tell the operator to check --groups.
+    // The node could not start. A wrong --groups option is one possible cause, but the node's error
+    // message would not mention it. So remind the operator to check that option.
     return fmt::format("{}: {}{}", directory_, node_->message(),
                        options_.groups.empty()
                            ? ""
@@ -730,9 +728,8 @@ void HostedGroup::on_status_request(net::Status& status) {
     out.clear_directory_id();
   }
   status.set_changing_members(raft.is_changing_members());
-  // Report the data directory's id only while this node is waiting to join the group, because the
-  // operator needs the id to add it. has_joined() alone is not enough: just after a restart, it can
-  // be false for a node that joined long ago.
+  // If this node is waiting to join the group, report its data directory's id. The operator needs
+  // this id to add the node.
   if (!raft.has_joined() && node_file_.waits()) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());

@@ -87,8 +87,8 @@ class HostedGroup final : private Clock,
   // and is_handing_over() returns true until this has succeeded or failed.
   void hand_over();
   bool is_handing_over() const { return handing_over_; }
-  // Call this just before the process ends. It saves how many log writes this node and each peer
-  // have made, in the file "NODE". If a log later shows fewer writes, it has lost entries.
+  // Call this just before the process exits. It saves the information that the nodes need to detect
+  // lost log entries after a restart.
   void close();
 
   // Must be called when the options of the process have changed.

@@ -38,9 +38,8 @@ constexpr std::string_view kRemedy =
 // The size of the signatures that prove_batch() creates. A signature is the first half of an
 // HMAC-SHA256. These 128 bits are enough to prevent guessing.
 constexpr size_t kProofBytes = 16;
-// A plausibility limit. Suppose a peer says "you once reported N log writes to me", but this node
-// cannot verify that with a signature. If N is above this node's own count by more than this limit,
-// N must be false, because no real log grows that much. The node then ignores N.
+// No real log ever gets this many writes. So if a peer claims that our log has lost more writes
+// than this, the claim is false.
 constexpr uint64_t kUnprovenBatchesMax = uint64_t{1} << 48;
 
 // Returns a new secret key for the file.
@@ -241,9 +240,8 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
 }
 
 std::string NodeFile::see_batch(uint64_t batch) {
-  // `batch` is the number of log writes so far. After the very first write, save this number to
-  // disk at once. Otherwise, if the log were lost, the node would look like a new node, and the
-  // loss would go unnoticed.
+  // A node that has lost its log looks just like a node that never had one. To tell them apart,
+  // this file records that a log exists. So save the file right after the first write to the log.
   const bool first = content_.batch() == 0 && batch > 0;
   if (!first) {
     content_.set_batch(std::max(content_.batch(), batch));

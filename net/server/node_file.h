@@ -114,8 +114,8 @@ class NodeFile {
   // Peers regularly report the number of the last batch that they wrote to their log. This function
   // remembers such a report for the peer with this `directory_id`. It ignores unknown peers.
   void see_peer_batch(uint64_t directory_id, const PeerBatch& batch);
-  // Saves how far each node's log has grown. If a log is later shorter than that, it has lost
-  // entries. Returns an error message, or an empty string on success.
+  // Writes the latest log lengths of this node and its peers to disk, so that they survive a
+  // restart. Returns an error message, or an empty string on success.
   std::string store_batches();
   // Like store_batches(), but writes in the background, so that a slow disk does not block the
   // node. Skips the write if the previous one is unfinished. A failed write is reported by the next
@@ -140,13 +140,13 @@ class NodeFile {
   // Returns true if this node was started with --join and is not yet a voter, according to the
   // saved member list.
   bool waits() const;
-  // Returns true if `peer` may connect. A peer with an unexpected `directory_id` has probably lost
-  // its data, and is normally refused. See accepts_directory() in core/raft/members.h.
+  // A peer that loses its disk comes back with a different `directory_id`. It has forgotten its
+  // votes, so it must not simply rejoin. Returns true if `peer` may connect (the rules are in
+  // core/raft/members.h).
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
-  // Saves the id of a peer's data directory when we first meet the peer. A different id later shows
-  // that the peer has lost its data. Does nothing for a peer that joined the group later
-  // (`peer_was_added`), because its id comes from the Raft log. Call this after accepting the
-  // peer's handshake. Returns an error message, or an empty string on success.
+  // Remembers which data directory `peer` uses, so that we notice if its disk is later wiped.
+  // Returns an error message, or an empty string on success.
+  // REQUIRES: the peer's handshake was accepted.
   std::string remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);
 
   // Makes this node, `self`, the only member of its group. From now on, it refuses connections from

@@ -342,8 +342,8 @@ bool Server::turn() {
 // larger batch (net/server/batching.h).
 Time Server::deaf_until() const {
   Time until = kNever;
-  // Each Raft group may ask the server to pause reading from clients. Use the shortest pause,
-  // because the pause applies to all groups, and one group must not delay the clients of another.
+  // If one Raft group wants to wait 1 ms for more requests and another 5 ms, wait only 1 ms.
+  // Otherwise, the second group would slow down the first.
   for (const auto& group : groups_) until = std::min(until, group->deaf_until());
   return until;
 }

@@ -41,8 +41,8 @@ void LoopThreads::stand_by(std::unique_lock<std::mutex>& lock) {
     driver_ = std::this_thread::get_id();
     away_ = false;
   } else if (away_count_ == before) {
-    // The event loop has not started any blocking call lately, so there is nothing to watch. Sleep
-    // until it starts one, instead of waking up periodically.
+    // This thread's job is to take over if the event loop hangs in a blocking call. There have been
+    // no such calls lately. So stop polling, and sleep until one begins.
     sleeps_ = true;
     changed_.wait(lock, [&] { return ended_ || away_; });
     sleeps_ = false;

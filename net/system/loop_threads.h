@@ -26,9 +26,8 @@ class LoopThreads {
   // two times `patience`.
   explicit LoopThreads(Duration patience) : patience_(patience) {}
 
-  // Runs the event loop: calls `turn` repeatedly until it returns false. run() starts a second
-  // thread, and either thread may make these calls, but never both at once. Returns when both
-  // threads have finished.
+  // Works like `while (turn()) {}`, except that a second thread continues the loop if the first
+  // gets stuck in a blocking call. Returns when both threads have finished.
   void run(const std::function<bool()>& turn);
 
   // Lets the event loop make a blocking call, such as a disk sync. Normally returns true. Returns

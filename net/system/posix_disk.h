@@ -92,8 +92,8 @@ class PosixDisk final : public Disk, private Watcher {
   // PosixDisk expects a short sync if the last sync was for the same file, at most 64 KiB were
   // written to the file since then, and there are no other unfinished operations.
   void hold_syncs() { holds_syncs_ = true; }
-  // Returns true if a sync is being held back (see hold_syncs()). Start it with release_sync() to
-  // use a worker thread, or with sync_here() to use the current thread.
+  // Returns true if a disk sync has been requested but is on hold. It does not start until you call
+  // release_sync() or sync_here().
   bool has_held_sync() const { return held_ != nullptr; }
   // Starts the pending disk sync on a worker thread.
   // REQUIRES: has_held_sync().

@@ -32,8 +32,8 @@ void ClientNetwork::set_node(const PeerAddress& node) {
                            [&](const Link& each) { return each.id == node.id; });
   if (link == links_.end()) {
     ConnectionOwner& self = *this;
-    // Growing links_ can move its elements. This is why set_node() must not be called from a
-    // ClientNetworkOwner callback: the code that invokes the callback is still using links_.
+    // Warning: do not call this function from a ClientNetworkOwner callback. Growing `links_` would
+    // leave the code that runs the callback with a dangling reference.
     links_.emplace_back();
     link = std::prev(links_.end());
     link->id = node.id;

@@ -46,8 +46,9 @@ class ClientSlots {
       : count_max_(count_max), per_origin_max_(per_origin_max) {}
 
   Room find_room(Origin origin) const;
-  // Adds a connection from the IP address `origin`, and sets `slot` to a handle for it.
-  // REQUIRES: the caller has made room as find_room() told it to.
+  // Call this when a client connects from the IP address `origin`. It counts the connection towards
+  // the limits, and returns a handle in `slot`.
+  // REQUIRES: the limits allow one more connection (see find_room()).
   void enter(uint64_t connection, Origin origin, Slot& slot);
   // Records that the connection was active just now.
   void touch(const Slot& slot);

@@ -10,8 +10,8 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// How many connections may wait for their handshake. The node allows one more for each free client
-// slot, so that many clients can connect at once.
+// The node always has room for this many connections that are still in their handshake, even when
+// it has reached its client limit.
 constexpr size_t kStrangersMin = 128;
 // A new connection has at least this much time to send its handshake, before the node may close it
 // to make room for others. This is enough for real clients, because they send their handshake
@@ -408,8 +408,8 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
     // command. So keep the connection open until its next message shows whether it is such a
     // command.
     inbound.without_slot = true;
-    // The node has too many clients, and serves only administrators now. This client has said that
-    // it wants to send ordinary requests, and it is waiting for our reply. So refuse it right away.
+    // Too many clients are connected, so turn away any client that comes with normal requests. Only
+    // admin commands are still allowed.
     if (hello.has_requests()) refuse_without_slot(inbound, group_id);
     return;
   }
@@ -444,9 +444,8 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
-  // The peer sends one handshake for each of its Raft groups. If we have refused all of them so
-  // far, we may still accept the next one. If we accept none in time, on_time() closes the
-  // connection.
+  // More handshakes may follow, because the peer sends one for each Raft group. Give up after
+  // kGroupsMax refusals.
   const bool may_get_more = !inbound.greeted && ++inbound.refused_count < kGroupsMax;
   // Several Raft groups can share one connection. We have refused the handshake of one group, but
   // the others may still need the connection. Close it only if they do not.

@@ -114,8 +114,8 @@ class PortUser {
   // checked the sender's certificate and protocol version. It has also checked that the handshake
   // is addressed to this cluster, this group and this node.
   virtual Verdict judge(const net::Hello& hello) = 0;
-  // Called after this node has accepted or refused a handshake from the node `id`. It is called
-  // even if the handshake was refused before it reached judge(), for example for a bad certificate.
+  // Called after this node has accepted or refused a handshake from the node `id`. This includes
+  // handshakes that failed early, for example on a bad certificate.
   virtual void on_judged(NodeId id, const Verdict& verdict) = 0;
   // Returns the reply to send to a node or client whose handshake was accepted.
   virtual net::HelloReply greeting(const Sender& sender) const = 0;
@@ -258,8 +258,8 @@ class Port final : private ConnectionOwner {
   const OnEvent on_event_;
   Listener listener_;
   std::map<uint64_t, PortUser*> users_;  // the key is the id of the group
-  // The connections that this node has opened. The key is Connection::tag(). Several Raft groups
-  // can share a connection, and flush() removes it when none of them uses it any more.
+  // This node's outgoing connections, keyed by Connection::tag(). A connection is kept as long as
+  // at least one Raft group uses it.
   std::map<uint64_t, Outbound> outbound_;
   // All connections that peers and clients have opened to this node. The key is the endpoint number
   // that this node has assigned to the connection.

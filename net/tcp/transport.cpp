@@ -219,8 +219,8 @@ MemberList Transport::members_outside_log(const MemberList& in_log) const {
   // with the copy of the member list that it keeps outside the log.
   MemberList list = node_file_.members();
   const Identity& self = config_.identity;
-  // If this node is still waiting to join, the member list in its log may be outdated. So also
-  // accept the nodes in --peers.
+  // A node that is still joining the group may not know the current members. So it also accepts
+  // connections from the nodes given in --peers.
   if (node_file_.waits() && waits_to_join(in_log.members, self.node_id, self.directory_id)) {
     list.index = std::max(list.index, in_log.index + 1);  // older lists would be ignored
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});
@@ -299,9 +299,8 @@ Transport::Peer* Transport::find_peer(NodeId id) {
   return found == peers_.end() ? nullptr : &*found;
 }
 
-// Returns true if `directory_id` is an acceptable id for the data directory of `peer`. An
-// unexpected id suggests that the peer has lost its disk, and with it its votes. `was_added` is
-// true if the peer is not an original member.
+// A peer whose disk was wiped has forgotten its votes, and could vote twice. We recognise such a
+// peer by its changed `directory_id`. Returns false if `peer` must be refused for this reason.
 bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
   // Also accept a peer that other nodes list as a member, because it may have been added while we
   // were down (see core/raft/member_lists.h).
@@ -449,8 +448,8 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   may_be_known_ |= std::exchange(link.asked, false);
   // The time between the attempts doubles with each failure (exponential backoff).
   const uint64_t doublings = std::min<uint64_t>(link.failure_count, 10);
-  // Count the failed attempt, which makes connect() move on to the peer's next address. The
-  // exception is `plain_next`: TLS has failed, and we want to retry the same address without TLS.
+  // Count the failure, so that we try the peer's next address. But stay on this address if we are
+  // about to retry it without TLS.
   if (!was_ready && !link.plain_next) ++link.failure_count;
   const Duration interval = std::min(kRetryMin * (int64_t{1} << doublings), kRetryMax);
   // Each node shifts its retry times by a random offset, so that a restarted peer is not contacted
@@ -533,8 +532,8 @@ void Transport::on_outbound_broken(Outbound& outbound, const std::string& why) {
   const TlsTrouble trouble = outbound.connection->tls_trouble();
   link.plain_next = port_.config().allows_plain && trouble != TlsTrouble::kNone;
   if (trouble != TlsTrouble::kNone) link.certificate_failed = trouble == TlsTrouble::kCertificate;
-  // If a certificate was rejected, the peer never read our handshake. So treat the handshake as
-  // never sent: the peer cannot have learned our directory id.
+  // `asked` means that the peer may have read our handshake, and may remember this node. After a
+  // certificate error, it cannot have read anything. So clear the flag.
   if (trouble == TlsTrouble::kCertificate) link.asked = false;
   fail_link(peer, link, why);
 }
@@ -660,8 +659,8 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   if (config_.sessions == nullptr || origin == Origin(0)) return {};
   std::string error = config_.sessions->ask(origin, monotonic_now());
   if (error.empty()) {
-    // Send the request from a new, unique endpoint, so that we can recognise its answer later.
-    // Request ids are not unique across clients.
+    // `endpoint` works like a ticket number: we send it with the request, and the answer comes back
+    // with it. Unlike a request id, it is unique across clients.
     const Endpoint endpoint = port_.new_endpoint();
     openings_[endpoint.value()] = {envelope.from, origin};
     envelope.from = endpoint;

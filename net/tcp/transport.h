@@ -185,8 +185,7 @@ class Transport final : public Network, private PortUser {
     Outbound* outbound = nullptr;  // null: the group is neither connected nor connecting
     bool was_refused = false;      // at the last attempt, no process listened at the address
     std::string address;           // the address of the last attempt to connect
-    // This node has sent its handshake, but has no answer yet. The peer may still have read the
-    // handshake, so we must assume that it knows this node's directory id.
+    // True if this node has sent its handshake and is still waiting for the peer's answer.
     bool asked = false;
     bool ready = false;  // the peer has accepted the handshake
     // If true, the next connection attempt falls back to plain TCP. Set after a TLS failure, but

@@ -105,8 +105,7 @@ class Judge {
       Part& part = parts_[counter];
       result_.states_visited += part.states_visited;
       if (part.answer == Answer::kViolation) {
-        // Report the first violation and stop. The checker may skip the remaining counters once it
-        // finds a violation, so their results cannot be trusted.
+        // One violation is enough to fail the whole check, so record the reason and stop here.
         note(CheckResult::Verdict::kViolation, part.why);
         return false;
       }

@@ -64,8 +64,9 @@ struct CheckResult {
   // The number of operations that got no answer, but that the checker assumes took effect. Always 0
   // unless the verdict is kOk.
   uint64_t unknown_used_count = 0;
-  // The number of unanswered increments whose effect no client has seen. If there are many, the
-  // check is weak, because a wrong counter value could pass as their effect.
+  // An increment that timed out may still take effect later, so the checker must accept values with
+  // or without it. This field counts the increments that are still in doubt. The more there are,
+  // the weaker the check.
   uint64_t unknown_unspent_count = 0;
   uint64_t states_visited = 0;  // the number of search steps for all counters together
   // Explains why the verdict is not kOk. The text names the counter, the operations involved, and
@@ -85,9 +86,8 @@ struct CheckResult {
   std::vector<uint32_t> linearization;
 };
 
-// The checker splits its work into tasks, one per counter, and numbers them from 0. Calling a Task
-// runs the task with the given number. A result of false means that tasks with higher numbers can
-// be skipped, for example because a violation was found.
+// A task checks one counter. Tasks are numbered from 0. A task returns false if all later tasks can
+// be skipped, because it has found a violation.
 using Task = std::function<bool(size_t number)>;
 // Runs task(0) to task(count - 1), in any order and on any threads, and waits for them to finish.
 //

@@ -83,8 +83,8 @@ class ContradictionFinder {
     return answer == Answer::kViolation;
   }
 
-  // Subtracts the cost of one linearizability check from states_left_, which limits the total work
-  // of this class.
+  // This class checks the history many times, which could take very long. So all checks share one
+  // limit on work. Call this function after each check to count its work towards that limit.
   void pay(const Budget& budget) {
     constexpr uint64_t kOpsPerState = 16;
     const uint64_t op_count = weaker_.completed.size() + weaker_.ambiguous.size();

@@ -58,9 +58,8 @@ constexpr uint32_t kNoNode = ~uint32_t{0};
 // charged this much against the checker's memory limit.
 constexpr uint64_t kHeightBytes = 128;
 
-// All increments that have the same delta and whose outcome is unknown. If five increments by 1
-// timed out and the counter rose by 2, any two of them could be the cause. The checker always picks
-// the oldest, so it only has to count how many it has picked.
+// The checker groups the timed-out increments by how much they add. For example, one Level holds
+// every "add 1", and another holds every "add 10".
 struct Level {
   uint64_t delta = 0;
   uint32_t released_count = 0;    // how many were invoked by the current stage's time limit
@@ -124,9 +123,8 @@ class ChainFiller {
   }
 
  private:
-  // A node of the search tree. It is a guess at which unanswered increments took effect up to some
-  // point in the history, such as "two increments by 1 took the counter from 6 to 8". The guessed
-  // increments are stored separately, in used_.
+  // We do not know which timed-out increments took effect, so we search a tree of possibilities.
+  // Each Node is a partial solution, which adds one more step to its parent.
   struct Node {
     uint32_t parent;  // the shorter solution that this one extends, as an index into nodes_
     uint32_t stage;   // how far this solution gets, as an index into stages_
@@ -141,9 +139,8 @@ class ChainFiller {
 
   uint32_t* used_by(uint32_t node) { return used_.data() + size_t{node} * levels_.size(); }
 
-  // Lets the search choose from all increments that were invoked at or before the time `limit`.
-  // Later increments stay excluded for now, because they cannot have changed the counter by that
-  // time.
+  // Makes all increments that were invoked by the time `limit` available for use. An increment
+  // cannot take effect before it is invoked.
   void release(int64_t limit) {
     while (released_ < pool_.size() && pool_[released_].invoke <= limit) {
       ++level_of(pool_[released_].delta).released_count;
@@ -156,16 +153,15 @@ class ChainFiller {
     by_height_.clear();
   }
 
-  // A stage is a requirement such as "the counter reaches at least 5 by time 10". Returns true if
-  // stage `s` can be skipped, because any solution for the next stage also satisfies stage `s`.
+  // Returns true if we can skip requirement number `s`, because meeting the next requirement
+  // guarantees that this one is met too.
   bool is_implied_by_next(uint32_t s) const {
-    // A stage can be skipped only if there is a next stage, and no successful operation lies
-    // between the two. `item` counts the successful operations before a stage, so it must be the
-    // same for both.
+    // Return false if there is no next element, or if it belongs to a different increase of the
+    // counter (a different `item`).
     if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
-    // Suppose that the counter must reach 5 by time 10, and 8 by time 20. If no increment was
-    // invoked between 10 and 20, the increments that bring it to 8 were all invoked by time 10.
-    // They can all have taken effect by then, so the first requirement needs no check of its own.
+    // The next check demands a counter value that is at least as high. If no new increment is
+    // invoked by then, it has to manage with the same increments. So if the next check passes, this
+    // one would pass too.
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
   }
 
@@ -197,9 +193,8 @@ class ChainFiller {
     return true;
   }
 
-  // Tests the guess that timed-out increments raised the counter from `from` to `from + amount`. A
-  // useful guess is stored as a child of `node`. Returns true even if the guess is wrong, and false
-  // if the work or memory limit is reached.
+  // Tries to raise the counter by exactly `amount`, using increments that timed out. Returns false
+  // only if the checker has run out of steps or memory.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
     if (!budget_.spend() || !budget_.make_room(used_, levels_.size()) ||
         !budget_.make_room(nodes_, 1)) {
@@ -221,8 +216,8 @@ class ChainFiller {
     const uint64_t height = from + amount;
     uint64_t comparison_count = 0;
     bool kept = false;
-    // If `rest` is 0, the chosen increments raise the counter exactly to `height`. We may already
-    // know other ways to get there. Keep the new way only if none of them is at least as good.
+    // The increments have taken the counter exactly to `height` if `rest` is 0. Record this
+    // solution, unless we already have one that makes it redundant.
     if (rest == 0) {
       const auto [place, fresh] = by_height_.try_emplace(height);
       if (fresh && !budget_.hold(kHeightBytes)) return false;
@@ -243,8 +238,7 @@ class ChainFiller {
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
-      // Reject `candidate` if `other` is at least as good. In that case, the loop has not changed
-      // the list, so returning early is safe.
+      // Do not add `candidate` if an existing solution is just as good or better.
       if (leaves_finer(other, candidate)) return false;
       // Remove the solutions that are worse than `candidate`.
       if (!leaves_finer(candidate, other)) others[kept++] = other;

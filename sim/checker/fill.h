@@ -38,8 +38,8 @@ struct Stage {
   // The last known value of the counter: the result of the previous successful operation, or the
   // initial value if there was none.
   uint64_t from;
-  // The counter must reach a value between `low` and `high`, both inclusive. The two are equal if
-  // the exact value is known, for example because a read returned it.
+  // The inclusive range of allowed values for the counter. For example, "between 5 and 8" is low =
+  // 5 and high = 8. "Exactly 8" sets both to 8.
   uint64_t low;
   uint64_t high;
   // Suppose that the counter rose from 5 to 8, and a read returned the 8 at time 100. Then only
@@ -66,18 +66,17 @@ struct PoolOp {
 // If a client gets no answer to an increment, the increment may or may not have taken effect. The
 // checker works out which of these increments did. This struct holds the result.
 struct Filling {
-  // The increments whose clients got no answer, but which took effect according to the checker.
-  // They are listed in the order in which they took effect. Each element is the position of an
-  // increment in the history.
+  // The increments that timed out but still took effect, in the order of execution. Each element is
+  // an index into the history.
   std::vector<uint32_t> ops;
-  // ends[i] is the index in `ops` just past the last increment that belongs to stage i.
+  // `ops` holds several lists back to back, one for each Stage. This vector says where each list
+  // ends. For example, {2, 5} means the index ranges [0, 2) and [2, 5).
   std::vector<uint32_t> ends;
 };
 
 // Says where fill_chain() or fill_any() failed.
 struct FillFailure {
-  // How far the search got, as an index into its `stages` argument. For example, 2 means that it
-  // found increments for the first two stages, but not for the third.
+  // The index of the element of `stages` at which the search failed.
   uint32_t stage = 0;
 };
 
@@ -99,13 +98,11 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// `stages` lists rises of the counter, such as from 5 to 8. `pool` lists the unanswered increments
-// that could have caused them. This function finds out which increments did. It returns kOk and
-// sets `filling`, or returns kViolation or kUndecided and sets `failure`.
-// REQUIRES:
-// - Each stage has low == high.
-// - The stages are sorted by `limit`.
-// - `pool` is sorted by `invoke`, then by `index`.
+// The counter went up several times (`stages`), and timed-out increments (`pool`) must be the
+// cause. This function picks increments that add up to each increase. It returns kOk and sets
+// `filling`, or returns an error and sets `failure`.
+// REQUIRES: the size of each increase is known exactly, and both lists are sorted by time (ties in
+// `pool` by index).
 Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                 Filling& filling, FillFailure& failure);
 

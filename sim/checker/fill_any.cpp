@@ -44,8 +44,8 @@ constexpr uint64_t kSubsetWorkMax = 200'000'000;
 // The maximum number of dead ends that the search remembers. A dead end is a situation from which
 // the search had to backtrack. Remembering it saves exploring it a second time, but costs memory.
 constexpr size_t kDeadEndCountMax = 1'000'000;
-// The checker gives up after it has visited a certain number of search states. Scanning the list of
-// deltas takes time as well. So every 1024 deltas scanned count as one more state.
+// The checker limits its running time by counting the states that it visits. Scanning a long list
+// takes time too, but visits no states. So we count one extra state per 1024 list entries.
 constexpr uint64_t kClassesPerState = 1024;
 
 // A group of unanswered increments that all add the same amount, `delta`. They are interchangeable,
@@ -84,8 +84,8 @@ constexpr std::array<Pass, 4> kPasses = {{{2, 8, 64, 100},
                                           {4, 64, 256, 10'000},
                                           {kNoLimit, kNoLimit, kNoLimit, kNoLimit}}};
 
-// Stands for `count` increments with the same delta, such as "three increments by 5". The delta is
-// AnyFiller::classes_[cls].delta.
+// The search picks increments from groups (classes) of equal increments. A Part means "take `count`
+// increments from the group with the index `cls`".
 struct Part {
   uint32_t cls;
   uint32_t count;
@@ -186,11 +186,9 @@ class AnyFiller {
     frames_.pop_back();
   }
 
-  // Runs the search once, within the limits in `pass`. Returns:
-  // - kOk if it found a solution, which is then in frames_.
-  // - kViolation if it tried everything, and there is no solution.
-  // - kNotApplicable if it found no solution, but `pass` did not let it try everything.
-  // - kUndecided if the checker has reached its limit on steps or memory.
+  // Runs one search with the limits in `pass`. Returns kOk if it finds a solution, kViolation if
+  // none exists, kNotApplicable if it needs higher limits, and kUndecided if the checker must give
+  // up.
   Answer run_pass(const Pass& pass) {
     reset();
     size_t dead_end_count = 0;
@@ -208,8 +206,9 @@ class AnyFiller {
     return Answer::kOk;
   }
 
-  // Takes the search one level deeper: pushes a new frame and lists the choices to try there.
-  // Returns false if the checker runs out of steps or memory.
+  // The backtracking search uses its own stack, frames_, instead of recursion. This function pushes
+  // a new frame with the options to try next. It returns false if the checker runs out of steps or
+  // memory.
   bool enter(const Pass& pass) {
     const size_t stage = frames_.size();
     if (!budget_.hold(sizeof(Frame))) return false;
@@ -315,8 +314,8 @@ class AnyFiller {
     return true;
   }
 
-  // Lists combinations of unused increments that add up to `amount`, for the search to try next.
-  // Returns false if the checker runs out of steps or memory.
+  // Lists ways to write `amount` as a sum of unused increments, such as 12 = 10 + 2. Returns false
+  // if the work or memory limit is reached.
   bool list_choices(const Pass& pass, uint64_t amount) {
     const size_t single = class_of(amount);
     if (single < classes_.size() && classes_[single].delta == amount &&
@@ -379,8 +378,8 @@ class AnyFiller {
     // The loop above may have made the vector `choice` larger. Its memory counts towards the
     // checker's memory limit.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
-    // If more bytes are needed than are reserved, charge the difference to the memory budget. This
-    // ignores a small fixed overhead, which is acceptable.
+    // If we now need more memory than we have reserved, reserve the difference. Give up if that
+    // would exceed the memory limit.
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
       frame.held_bytes = bytes;
@@ -420,8 +419,8 @@ class AnyFiller {
     return static_cast<size_t>(it - suffixes_.begin());
   }
 
-  // Fills suffixes_ with the unused increments whose delta is less than `amount`. Returns how many
-  // deltas were examined, so that the caller can charge this work to the budget.
+  // Rebuilds the list of increments that are smaller than `amount` and not yet used. Returns the
+  // number of loop iterations, which count towards the checker's work limit.
   uint64_t list_suffixes(uint64_t amount) {
     suffixes_.clear();
     const size_t end = class_of(amount);
@@ -463,9 +462,8 @@ class AnyFiller {
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
-    // Return how many increments can be combined at most. The candidates provide `left_count`
-    // increments. Add 1, because the last increment of a combination does not have to be a
-    // candidate.
+    // Return an upper bound on the number of terms in a sum. The + 1 is for the last term, which
+    // may be an older increment that `left_count` does not include.
     return kept == 0 ? 0 : left_count + 1;
   }
 
@@ -480,8 +478,7 @@ class AnyFiller {
   bool extend(const Pass& pass, size_t size, uint64_t amount, size_t begin) {
     if (!budget_.spend()) return false;
     if (size == 1) {
-      // We need one last increment, and it must add exactly `amount`. There is no need to try the
-      // candidates one by one. A single lookup shows whether such an increment exists.
+      // Look for a single unused increment that adds exactly the missing `amount`.
       const size_t c = class_of(amount);
       if (c < classes_.size() && c <= choice_.back().cls && classes_[c].delta == amount &&
           classes_[c].left() > taken_of(c)) {
@@ -500,9 +497,9 @@ class AnyFiller {
       const uint32_t c = candidates_[i];
       const Class& cls = classes_[c];
       if (cls.delta >= amount || cls.left() <= taken_of(c)) continue;
-      // Stop if cls.delta * size < amount, written as a division to avoid overflow. This delta is
-      // then too small to reach `amount` with `size` increments, and the remaining deltas are even
-      // smaller.
+      // We need `size` numbers that add up to `amount`, so the largest must be at least the
+      // average. We try the deltas from largest to smallest, so stop once they fall below the
+      // average.
       if (cls.delta <= (amount - 1) / size) break;
       choice_.push_back({c, 1});
       const bool within = extend(pass, size - 1, amount - cls.delta, i);
@@ -523,14 +520,13 @@ class AnyFiller {
                                                [&](const Part& part) { return part.cls == c; }));
   }
 
-  // The counter rose by a known amount, and some of the unanswered increments must add up to it. If
-  // no subset does, the history is wrong, and this function returns false. If the test would take
-  // too long, it returns true.
+  // Suppose that the counter went up by 3, but every increment that could have caused this adds 2.
+  // No subset fits, so the history is wrong, and this function returns false. If in doubt, it
+  // returns true.
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
-    // For each delta, count the increments that were invoked before the counter had to reach its
-    // new value. We pretend that none of them was used up elsewhere in the history. If the required
-    // sum is impossible even with this generous assumption, the violation is certain.
+    // We want to prove that no set of increments adds up to `amount`. So we must consider every
+    // increment that was sent before the deadline. Count them, grouped by the value that they add.
     std::vector<uint64_t> counts(classes_.size(), 0);
     for (const PoolOp& op : pool_) {
       if (op.invoke > stages_[stage].limit) break;
@@ -593,12 +589,11 @@ class AnyFiller {
   const std::vector<PoolOp>& pool_;
   Budget& budget_;
   std::vector<Class> classes_;  // sorted by delta
-  // If a read returned at time 100, only increments invoked by then can have affected its result.
-  // This is the number of increments that were invoked early enough for the current step. They are
-  // at the front of pool_.
+  // The search moves forward in time through the history. It must not use an increment before the
+  // client has sent it. This is the number of increments sent so far.
   size_t released_ = 0;
-  // The stack of the backtracking search. Each frame handles one rise of the counter, such as from
-  // 5 to 8.
+  // The stack of the backtracking search. Each frame holds one guess, so that the search can go
+  // back and try another if the guess was wrong.
   std::vector<Frame> frames_;
   // The search can reach the same state by different paths. If it failed there once, it would fail
   // again, so this set remembers the failed states. A state is the search depth plus the result of
@@ -612,11 +607,11 @@ class AnyFiller {
   // A hash of the increments picked so far, for looking up dead ends quickly. Picking 2 and then 5
   // gives the same hash as picking 5 and then 2.
   uint64_t used_hash_ = 0;
-  // To save time, the early passes of the search try only some of the increment sizes. This vector
-  // lists those sizes, as indexes into classes_.
+  // The increment amounts that the search will try, as indexes into classes_. Trying every amount
+  // is slow, so the search starts with only a few.
   std::vector<uint32_t> candidates_;
-  // If the quick attempts fail, the search tries every combination of the remaining increments.
-  // This vector lists those increments, grouped by size, largest first.
+  // A table of the increments that the search has not used yet, largest first. For example: two
+  // increments by 5, then one by 3.
   std::vector<Suffix> suffixes_;
   // The combination of increments that extend() is building.
   Choice choice_;

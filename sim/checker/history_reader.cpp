@@ -198,9 +198,8 @@ class LineReader {
     return "unknown field";
   }
 
-  // Checks a field that only some operations have. Returns an error message if the field is
-  // required but missing, or present but not allowed. `where` describes the operation for use in
-  // that message, for example `an "add"`.
+  // Returns an error message if a required field is missing or a forbidden field is present. The
+  // message refers to the operation as `where`.
   std::string check_field(Field field, bool required, bool allowed, std::string_view where) const {
     const bool seen = (seen_ & bit(field)) != 0;
     if (required && !seen) return fmt::format("no \"{}\"; {} needs it", kFieldNames[field], where);
@@ -344,8 +343,7 @@ struct Conflict {
   size_t second = 0;
   std::string reason;  // empty if there is no conflict
 
-  // Returns the position of whichever of the two operations comes later in the file. Somebody who
-  // reads the file from the top would notice the contradiction there.
+  // Returns the position of the operation that comes later in the file.
   size_t last() const { return std::max(first, second); }
 };
 
@@ -467,8 +465,8 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
     }
     watch.add(out.back());
   }
-  // Skip the slow search for conflicts if the quick check during parsing has already shown that no
-  // client ran two operations at once or reused a sequence number.
+  // In the common case, each client's operations are listed in order, with no overlaps or
+  // duplicates. The slow check for overlaps and duplicates below is then unnecessary.
   if (watch.in_order()) return error.empty();
   // The user should see the first error in the file. Suppose that parsing stopped because line 50
   // is invalid. Lines 1 to 49 may still contain two operations that conflict, so check for that,

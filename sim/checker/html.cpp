@@ -93,8 +93,8 @@ class Picture {
   // effect. This function chooses the x-coordinates of the dots. Each dot must lie on its bar, and
   // must not be to the left of the dot of an operation that took effect earlier.
   void place_path() {
-    // First find the earliest point on the time axis at which each operation can have taken effect:
-    // not before it was invoked, and not before the previous operation took effect.
+    // Find the earliest time at which each operation can have taken effect. It must have started,
+    // and all operations ordered before it must have taken effect.
     int64_t earliest = 0;
     int64_t value = options_.initial;
     for (const size_t index : segment_.path) {
@@ -104,9 +104,8 @@ class Picture {
       if (op.status == Operation::Status::kUnknown) value += op.delta;
       steps_.push_back({index, earliest, value});
     }
-    // The loop above found the earliest point on the time axis at which each operation can have
-    // taken effect. Now go backwards to find the latest such point, and draw the operation's dot
-    // halfway between the two.
+    // We do not know exactly when each operation took effect. So draw it halfway between the
+    // earliest and the latest possible time.
     int64_t latest = axis_.width();
     for (auto step = steps_.rbegin(); step != steps_.rend(); ++step) {
       latest = std::min(latest, axis_.effect_end_of(history_[step->index]));

@@ -68,8 +68,7 @@ uint64_t Axis::median_distance() const {
 }
 
 void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
-  // ending[i] lists the operations that return at the time places_[i]. The layout needs this to
-  // make each operation's bar wide enough for its label.
+  // For each point on the time axis, the operations that end there.
   std::vector<std::vector<size_t>> ending(places_.size());
   // The space to reserve at the right edge for the labels of operations that never returned.
   int64_t tail = 0;
@@ -94,8 +93,8 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
     for (const size_t index : ending[i]) {
       const int64_t needed = begin_of(history[index]) + label_width(history[index]);
       places_[i].end = std::max(places_[i].end, needed);
-      // Skip operations that start and return at the same instant. Moving their start to the right
-      // would leave no room for their label.
+      // Operations are drawn as bars with a label inside. The code below would shrink the bar of a
+      // zero-duration operation to nothing, so skip such operations.
       if (invoke_of(history[index]) != places_[i].time) {
         // If one operation returns at time 100 and another starts at time 100, their bars must not
         // overlap. So move the start of the second bar to the right.

@@ -20,7 +20,8 @@ class Axis {
     // Where to draw the start of an operation that is invoked at `time`, in pixels from the left
     // edge of the picture.
     int64_t begin;
-    // If an operation returns at `time`, its bar ends at this x-coordinate, in pixels.
+    // The x-coordinate, in pixels, at which to draw the end of any operation that returns at
+    // `time`.
     int64_t end;
   };
 

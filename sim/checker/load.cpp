@@ -121,7 +121,9 @@ class Loader {
     const Operation& op = history_[index];
     const int64_t delta = op.kind == Operation::Kind::kAdd ? op.delta : 0;
     const Wide pre = Wide{op.value} - delta;
-    // The value before the operation must fit into 64 bits.
+    // We computed the counter's previous value, `pre`, by subtracting the increment from the
+    // result. If `pre` does not fit into 64 bits, no counter can have held it, so the result is
+    // wrong.
     if (pre < kValueMin || pre > kValueMax) {
       return fail(index, fmt::format("Counter {}: {} can only have started from a value outside 64 "
                                      "bits.",

@@ -131,8 +131,8 @@ bool MonotoneSolver::sweep() {
 // `*next_late`, and lowers `*next_late` for each element that it has handled.
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
   const bool at_end = gap.item == item_count_;
-  // A refusal proves that the counter had reached `high + 1`. This function only needs the refusals
-  // for values below gap.to. Skip the others, because the caller has already handled them.
+  // This function handles only counter values below gap.to. Some increments were refused because
+  // the counter had reached gap.to or more. Skip them, since the caller has dealt with them.
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;
   }
@@ -201,9 +201,8 @@ Answer MonotoneSolver::plan_stages() {
 // kNotApplicable, and the slower search in search.h takes over.
 Answer MonotoneSolver::check_bounds() const {
   if (stages_.empty() || pool_.empty()) return Answer::kOk;
-  // Suppose that the counter starts at 0, and a client got no answer to "add 1 only if the result
-  // is at least 5". Whether this increment could succeed depends on when it ran. This solver cannot
-  // handle that case, so it gives up.
+  // Give up if an increment that got no reply might have failed because the counter was too low.
+  // This solver does not support that case.
   if (!pool_lower_harmless_) return Answer::kNotApplicable;
   // This solver can handle the upper bounds of unanswered increments in two cases: the bounds are
   // too high to matter, or they are all equal.
@@ -231,9 +230,8 @@ Answer MonotoneSolver::fill() {
   return answer;
 }
 
-// Each element of `stages` is a rise of the counter, such as from 5 to 8. This function looks for
-// unanswered increments that add up to each rise. If it cannot handle the input, it returns
-// kNotApplicable, and the slower search in search.h takes over.
+// Works out which increments took effect even though their clients got no reply. Returns
+// kNotApplicable if a slower algorithm (search.h) is needed.
 Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& budget,
                                    Filling& filling, FillFailure& failure) const {
   // Prefer fill_chain(), because it is fast. It works only if each increment's amount divides all
@@ -265,9 +263,8 @@ void MonotoneSolver::write(Linearization& order) const {
     }
     if (p < item_count_) out.push_back(item(p).index);
   }
-  // So far, we have left out the increments that the server refused. They need a place in the
-  // sequence, too. Merge them with the operations in `base`, and append the whole sequence to
-  // `order`.
+  // The result must list the refused increments too, although they did not change the counter. The
+  // loop above left them out, so add them now.
   if (!refusals_.empty()) write_with_refusals(base, order);
 }
 

@@ -91,9 +91,8 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
 void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
   why_.blame(refusal.index);
   std::string proof;
-  // Look for proof that the counter was already high enough: an operation that returned a high
-  // enough value before the refused increment was sent. Start at `below`, because all earlier
-  // operations returned values that are too low.
+  // For the error message, find an earlier operation whose result shows that the server should have
+  // accepted the increment.
   for (uint32_t p = below; p < item_count_ && proof.empty(); ++p) {
     if (item(p).ret >= refusal.invoke) continue;
     why_.blame(item(p).index);
@@ -116,8 +115,8 @@ void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below)
       proof.empty() ? "it must have been" : proof);
 }
 
-// Returns a phrase for an error message that says why the counter must have reached the value that
-// `stage` requires. For example, it names a read that returned this value.
+// Builds the part of an error message that names the expected counter value and the evidence for
+// it, such as a read that returned this value.
 std::string MonotoneSolver::explain_goal(const Stage& stage) {
   if (stage.is_exact() && stage.item < item_count_) {
     why_.blame(item(stage.item).index);
@@ -132,18 +131,16 @@ std::string MonotoneSolver::explain_goal(const Stage& stage) {
   return fmt::format("the value {} must be reached", value_at(stage.low));
 }
 
-// `stage` describes a rise of the counter, such as from 5 to 8. This function says where the 5 came
-// from, as text for an error message. It names the successful operation that returned 5, or returns
-// "its starting value" if no successful operation came before the rise.
+// Returns text for an error message that says where the counter's last known value came from: the
+// previous successful operation, or "its starting value".
 std::string MonotoneSolver::explain_from(const Stage& stage) {
   if (stage.item == 0) return "its starting value";
   why_.blame(item(stage.item - 1).index);
   return words(item(stage.item - 1).index);
 }
 
-// `stage` is a requirement such as "the counter must reach 8 by time 100". This function returns
-// the deadline as text for an error message, such as " by time 100" (with a leading space). The
-// text is empty if there is no deadline.
+// Returns the deadline `stage.limit` as text to append to an error message, such as " by time 100".
+// Returns "" if there is no deadline.
 std::string MonotoneSolver::explain_limit(const Stage& stage) {
   if (stage.limit == kTimeMax) return {};
   for (uint32_t p = stage.item; p < item_count_; ++p) {

@@ -22,9 +22,9 @@ struct Refusal {
   // - kEarly: too early, while the counter was still too low for it.
   // - kLate: too late, when the counter was already too high for it.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
-  // The increment would have succeeded at any counter value from `low` to `high`. It was refused,
-  // so the counter was outside this range. Both values are stored as unsigned numbers (see
-  // MonotoneSolver::height()).
+  // A client can limit an increment to a range of counter values. The server refuses the increment
+  // if the counter is below `low` or above `high`. The solver stores both limits as unsigned
+  // numbers.
   uint64_t low;
   uint64_t high;
   int64_t invoke;
@@ -76,8 +76,8 @@ class MonotoneSolver {
   int64_t value_at(uint64_t height) const {
     return static_cast<int64_t>((upside_down_ ? ~height : height) ^ (uint64_t{1} << 63));
   }
-  // Returns the successful operation at position `p`, counted from 0. The operations are sorted by
-  // the value that the counter had before them.
+  // The solver sorts the successful operations into the order in which they took effect. This
+  // function returns the one at index `p`.
   const Completed& item(uint32_t p) const { return ops_.completed[keys_[p].slot]; }
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(item(p).post); }
@@ -130,10 +130,8 @@ class MonotoneSolver {
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // An unanswered increment can have an upper bound, as in "do not exceed 10". These are the
-  // smallest and the largest of those bounds, encoded by height(). If the counter never goes above
-  // the smallest bound, then no bound can have stopped an increment, and the solver can ignore them
-  // all.
+  // If the unanswered increments have the limits "at most 10", "at most 20" and "at most 50", these
+  // two fields hold 10 and 50 (converted to unsigned).
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
   // An unanswered increment can have a lower bound, such as "the result must be at least 5". If the

@@ -9,9 +9,9 @@
 
 namespace tally::sim::checker {
 
-// Returns the position of the first successful operation that left the counter at `h` or above, or
-// item_count_ if there is none.
-// REQUIRES: `h` is a counter value in the unsigned form that height() returns.
+// Binary search for the first successful operation whose result is at least `h`. Returns its index,
+// or item_count_ if there is none.
+// REQUIRES: `h` is a counter value converted to unsigned by height().
 uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   uint32_t low = 0;
   uint32_t high = item_count_;
@@ -95,9 +95,8 @@ bool MonotoneSolver::compute_deadlines() {
   take_thresholds_above(height_after(item_count_));
   deadlines_[item_count_] = deadline;
   for (uint32_t p = item_count_; p-- > 0;) {
-    // Refusals can set a deadline for operation `p`. Suppose that `p` saw the value 5, and that a
-    // refusal shows that the counter had reached 10 by time 100. The counter only grows, so `p`
-    // must have taken effect by time 100.
+    // The counter only grows. So operation `p` is a violation if it started after the counter was
+    // known to be higher than the value that `p` saw.
     take_thresholds_above(pre(p));
     if (item(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
     // Suppose that operation `p` read 8 and returned at time 100. The counter only grows, so all
@@ -112,9 +111,8 @@ bool MonotoneSolver::compute_deadlines() {
   return true;
 }
 
-// An increment such as "add 1 if the result is from 5 to 10" is refused if the counter is too low
-// or too high. This function decides which reason applies to each refused increment, and sets
-// Refusal::choice.
+// Works out why the server refused each increment: either the counter was still too low, or it was
+// already too high.
 Answer MonotoneSolver::settle_refusals() {
   if (refusals_.empty()) return Answer::kOk;
   for (;;) {
@@ -124,13 +122,12 @@ Answer MonotoneSolver::settle_refusals() {
       if (refusal.choice != Refusal::Choice::kEarly) continue;
       const uint32_t below = refusal.low == 0 ? 0 : first_at_or_above(refusal.low);
       if (refusal.invoke <= deadlines_[below]) continue;
-      // We assumed that the increment was refused because the counter was too low, but the timing
-      // suggests otherwise. This solver can resolve that only if there are no unanswered increments
-      // (pool_). If there are any, the slower search in search.h must decide.
+      // The reasoning below is valid only if we know the outcome of every increment. If pool_ holds
+      // any with an unknown outcome, fall back to the slower algorithm (search.h).
       if (!pool_.empty()) return Answer::kNotApplicable;
-      // We have ruled out that the counter was too low, so it must have been too high. But that is
-      // impossible if the increment has no upper bound (kHeightMax). The refusal is then a
-      // violation.
+      // The server may refuse an increment only if the counter is too low or too high. Here, the
+      // counter was not too low. If the increment has no upper limit, the counter was not too high
+      // either, so the refusal was wrong.
       if (refusal.high == kHeightMax) {
         explain_never_early(refusal, below);
         return Answer::kViolation;
@@ -181,8 +178,8 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   struct Place {
     int64_t time;
     uint32_t index;
-    // Tie-breaker: if true, this increment comes after all successful operations that have the same
-    // timestamp. If false, it comes before them.
+    // Breaks ties when sorting by time: true puts this increment after the successful operations
+    // with the same time, and false puts it before them.
     bool behind;
   };
   std::vector<Place> places;

@@ -115,10 +115,11 @@ class Search {
   // A saved position of the search. If the search gets stuck, it can go back to this position.
   struct Snapshot {
     Layer layer;
-    // The number of steps that led to the states in `layer`.
+    // The search works through the successful increments one by one. When it backtracks, it must
+    // know how far it had got. This is the number of increments processed so far.
     size_t depth;
-    // True if the search had tried every possibility up to this point. False if it may have skipped
-    // some to save time.
+    // True if the search has taken no shortcuts so far. Only then does a failed search prove that
+    // the history is wrong.
     bool complete;
   };
 
@@ -136,14 +137,14 @@ class Search {
   // example, the search may try +2 and +3 together to explain why the counter rose by 5.
   uint64_t several_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
-    // For each operation that could come next, the search tries each kind of unanswered increment.
-    // Every kPairsPerState of these tries count as one search step.
+    // Cost is measured in visited states, but the work here consists of checking pairs of
+    // operations. A pair is much cheaper than a state. So count the pairs, and divide by
+    // kPairsPerState.
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
-  // Makes the search's progress so far permanent: appends the operations that it has chosen to
-  // `order`, and never backtracks past this point.
-  // REQUIRES: only one search state is left in layer_, and no alternative to it was skipped.
+  // Appends the operations chosen so far to `order`. The search will never undo these choices.
+  // REQUIRES: all other choices have been proven wrong, so only one state remains.
   void make_final(size_t depth, Linearization& order) {
     space_.copy(layer_, final_);
     if (space_.is_full()) return;
@@ -239,9 +240,9 @@ class Search {
     thin_out_snapshots();
   }
 
-  // Frees memory by deleting some of the positions that the search has saved for backtracking
-  // (snapshots_). The search rarely goes back far, so this function deletes every second position
-  // in the older half of the list.
+  // The search saves snapshots of its progress so that it can backtrack. Old snapshots take up
+  // memory and are rarely needed. This function deletes every other snapshot in the older half of
+  // the list.
   void thin_out_snapshots() {
     if (snapshots_.empty()) return;
     size_t kept = 1;
@@ -262,8 +263,8 @@ class Search {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
     }
-    // If no snapshot is old enough, restart from final_, the last point that is known to be
-    // correct.
+    // final_ is the last search state that is known to be correct. Fall back to it if there are no
+    // snapshots left to restore.
     const bool to_final = snapshots_.empty();
     space_.copy(to_final ? final_ : snapshots_.back().layer, layer_);
     *depth = to_final ? final_depth_ : snapshots_.back().depth;
@@ -284,17 +285,16 @@ class Search {
     }
     if (!space_.has_ambiguous()) return true;
     const size_t state_count = layer_.states.size();
-    // The caller will keep only the `width` states that have used the fewest unanswered increments.
-    // So avoid creating states that use more than those.
+    // Only the best `width` states will be kept. Compute the cutoff now, so that the loop does not
+    // waste time creating worse ones.
     const uint32_t spent_cap = spent_cap_of(next_layer_, width);
     for (size_t s = 0; s < layer_.states.size(); ++s) {
-      // layer_ grows while this loop runs, and the states from index state_count onwards are new.
-      // The old states have already been passed to expand_completed(), so do the same for each new
-      // one.
+      // Expand only the newly added states. The first `state_count` states have already been
+      // expanded.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
       if (layer_.states[s].spent_count >= spent_cap) continue;
-      // If `several` is true, the call below also tries combinations of unanswered increments. That
-      // is slow, so charge the extra work to the budget first.
+      // The checker limits its total work, so that it cannot run forever. Trying several increments
+      // at once is expensive. Count that cost first, and give up if it exceeds the limit.
       if (several && !spend(several_cost(layer_.states[s]))) return false;
       space_.expand_directed(layer_, s, several, next_layer_);
     }
@@ -308,9 +308,9 @@ class Search {
     return true;
   }
 
-  // Counts how many unanswered increments each search state in `layer` has used, and returns the
-  // `width`-th smallest count. For the counts 0, 2, 5 and a `width` of 2, the result is 2. Returns
-  // UINT32_MAX if there are fewer than `width` states.
+  // Returns the cutoff score for being among the best `width` states (lower is better). For
+  // example, with scores 0, 3, 5 and a `width` of 2, the cutoff is 3. Returns UINT32_MAX if there
+  // are too few states.
   uint32_t spent_cap_of(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
     spent_counts_.clear();
@@ -326,8 +326,8 @@ class Search {
     space_.free(layer_);
     space_.free(next_layer_);
     space_.set_full(false);
-    // The fast search, which ran first, may have found a point that every valid order of the
-    // operations must pass through. Continue from that point (final_), to avoid repeating the work.
+    // To save time, do not start from scratch. Resume from final_, the last search state that is
+    // known to be correct.
     space_.copy(final_, layer_);
     forget_trails(layer_);
     size_t depth = final_depth_;
@@ -368,8 +368,8 @@ class Search {
     return *best;
   }
 
-  // Returns a copy of the counter's history without the operations in `beginning`. In the copy, the
-  // counter starts at the value that those operations left.
+  // The operations in `beginning` have already been checked. This function returns a copy of the
+  // history without them. The copy starts at the value that the counter had after them.
   CounterOps ops_from_final(const Linearization& beginning) const {
     if (beginning.empty()) return input_;
     Linearization done = beginning;
@@ -486,9 +486,8 @@ class Search {
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
-  // Sometimes the search has ruled out all states but one. It then writes the operations so far to
-  // the result, and stores that single state here. Backtracking never goes further back than this
-  // state.
+  // The search makes guesses, and backtracks when they fail. When only one possibility is left, it
+  // is no longer a guess. The search saves that state here, and never backtracks past it.
   Layer final_;
   size_t final_depth_ = 0;
   Layer layer_;

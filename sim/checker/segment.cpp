@@ -6,8 +6,8 @@
 namespace tally::sim {
 namespace {
 
-// Limits the size of the HTML report. For a violation, it draws up to 300 operations. For a correct
-// history, it draws up to 300 that took effect, and up to 600 in total.
+// A picture of a long history would be unreadable. So the HTML report shows at most this many
+// operations around a violation. If there is no violation, the limit is doubled.
 constexpr size_t kShownMax = 300;
 // When the checker finds a violation, its HTML report shows the offending operations. For context,
 // it also shows up to this many operations before and after each of them.

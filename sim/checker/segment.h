@@ -16,9 +16,8 @@ namespace tally::sim {
 struct Segment {
   std::string_view counter;
   std::vector<size_t> shown;  // sorted by invocation
-  // For a correct history, the checker finds a valid order of the operations. The report has room
-  // only for the first few hundred, which are listed here. Empty if the checker found no such
-  // order.
+  // The first few hundred operations, in the order in which they took effect according to the
+  // checker. Empty if it found no valid order.
   std::vector<size_t> path;
   size_t counter_op_count = 0;  // the number of operations on this counter in the whole history
   bool other_counters = false;  // true if the history has other counters, which are not drawn

@@ -43,9 +43,8 @@ void radix_pass(const std::vector<SortKey>& from, std::vector<SortKey>& to, uint
   for (const SortKey& key : from) to[cursors[digit(key)]++] = key;
 }
 
-// Sorts `keys` in linear time by their field `pre`, which is usually the counter's value before the
-// operation. In a tie, reads come before increments.
-// REQUIRES: low <= key.pre <= high for every key.
+// Sorts `keys` by value in linear time. For equal values, reads come before increments.
+// REQUIRES: every value (key.pre) is in the range [low, high].
 void radix_sort(std::vector<SortKey>& keys, uint64_t low, uint64_t high) {
   // First move all reads in front of the increments. The sort by value below is stable, so a read
   // will stay ahead of any increment with the same value.

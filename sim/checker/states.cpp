@@ -22,9 +22,8 @@ constexpr size_t kUnhashedMax = 16;
 
 // Returns a hash of a search state, for finding duplicates quickly.
 uint64_t hash_frontier(const State& state, const uint32_t* pending, size_t pending_count) {
-  // The hash ignores which unanswered increments a state has used. States that differ only in this
-  // way must get the same hash, so that the search can compare them and avoid adding a redundant
-  // one.
+  // Two states can count as duplicates even if they disagree on which timed-out increments took
+  // effect. Duplicates must have the same hash. So leave those increments out of the hash.
   const uint64_t seed = static_cast<uint64_t>(state.value) * 0x9E3779B97F4A7C15U + state.next;
   return XXH3_64bits_withSeed(pending, pending_count * sizeof(uint32_t), seed);
 }
@@ -72,8 +71,8 @@ void StateSpace::load_ops(const CounterOps& ops) {
                     .kind = Kind::kRejected});
   }
   sort_by_invocation(ops_);
-  // State::lateness is a sum of many return times in nanoseconds, which could overflow. Find the
-  // smallest right shift of these times that is sure to keep the sum below 2^63.
+  // The search scores its candidates by adding up timestamps. These are in nanoseconds, so the sum
+  // could overflow. Measure the time span of the history, and scale the timestamps down to fit.
   uint64_t span = 0;
   for (const SearchOp& op : ops_) span = std::max(span, since_first_invoke(op.ret));
   const uint64_t share = (uint64_t{1} << 63) / std::max<uint64_t>(ops_.size(), 1);
@@ -143,17 +142,16 @@ void StateSpace::enable() {
   }
 }
 
-// Executes the pending operations that are possible now and do not change the counter, such as
-// reads. If there are none, returns false and leaves the increments to try next in
-// scratch_candidates_.
+// Reads and rejected increments do not change the counter, so it never hurts to replay them early.
+// This function replays those that fit the current value. If there are none, it returns false, and
+// scratch_candidates_ holds the increments that fit.
 bool StateSpace::take_observers() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
   }
   size_t match_count = 0;
-  // An operation can come next only if it started from the counter's current value. This loop
-  // filters by that rule, without branches for speed. Rejected increments need a different check,
-  // which the next loop does.
+  // A quick first filter, branch-free for speed: if the counter is 5, drop every pending operation
+  // that reported seeing another value.
   for (uint32_t i = 0; i < scratch_pending_.size(); ++i) {
     const SearchOp& op = ops_[scratch_pending_[i]];
     scratch_candidates_[match_count] = i;
@@ -192,16 +190,16 @@ void StateSpace::take_increment(uint32_t p) {
 // - The counter has the same value.
 // - The same operations have taken effect. Increments with an unknown outcome are not compared.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
-  // `lateness` serves as a checksum here: if it differs, the states differ, and the slower
-  // comparisons can be skipped.
+  // Compare the plain numbers first, because that is cheap. The slow comparison of the lists runs
+  // only if they all match.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Compares an existing state (`used`) with the new state. Returns true if, for every kind of
-// unanswered increment, the existing state has spent no more than the new one.
+// Returns true if used[c] <= scratch_used_[c] for every c. Both arrays count timed-out increments
+// that took effect: `used` for an old search state, and scratch_used_ for the new one.
 bool StateSpace::spent_no_more(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
     if (used[c] > scratch_used_[c]) return false;
@@ -241,9 +239,8 @@ void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
     return;
   }
   scratch_.trail = static_cast<uint32_t>(trails_.size());
-  // Record which operations led to the new state. Store only the newly added operations, plus a
-  // link (`parent`) to the earlier ones. The full order can later be rebuilt by following these
-  // links.
+  // Remember how the search got here, so that it can report the solution later. To save memory,
+  // store only this step and a link to its parent.
   trails_.push_back({parent, trail_begin_, static_cast<uint32_t>(trail_ops_.size())});
   scratch_.pending_begin = layer.pending.size();
   scratch_.pending_count = static_cast<uint32_t>(scratch_pending_.size());
@@ -341,17 +338,14 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
 bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const AmbiguousClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
-  // `cls` is a group of identical increments, of which `used` have been applied. Another one can be
-  // applied only if:
-  // - there is one left,
-  // - every operation that finished before it started has been applied, and
-  // - the result is within the bounds that the client set.
+  // An increment cannot take effect twice, or before the client sent it, or if it would push the
+  // counter out of bounds. Check these three conditions.
   return used < cls.invokes.size() && cls.invokes[used] <= layer.states[s].limit &&
          cls.admits(value);
 }
 
-// Executes the earliest unused increment of the group classes_[c]: records it, and adds its delta
-// to the counter.
+// Assumes that one more timed-out increment took effect: records it, and adds its delta to the
+// counter. `c` selects which increment.
 void StateSpace::use(size_t c) {
   push_trail_op(classes_[c].indexes[scratch_used_[c]++]);
   scratch_.value += classes_[c].delta;
@@ -414,24 +408,24 @@ void StateSpace::expand_closure(Layer& layer, size_t s) {
     extra_work_ += classes_.size() + scratch_pending_.size();
     use(c);
     settle();
-    // The search sorts its states into layers: layer N holds the states that have applied N
-    // increments that the server confirmed. The increment above was never confirmed, so N does not
-    // change, and the new state stays in `layer`.
+    // Append the new state to the list that the caller is looping over, so that the caller explores
+    // it too.
     add_scratch(layer, parent);
   }
 }
 
-// Returns how many of the identical increments in classes_[c] add up to exactly `missing`, such as
-// 3 increments of +2 for 6. Returns 0 unless two or more usable increments give this sum.
+// Returns how many equal increments (at least two) add up to `missing`, or 0 if that is impossible.
+// For example, it takes 3 increments of +2 to make 6.
 uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128 missing) const {
   const AmbiguousClass& cls = classes_[c];
   const __int128 count = missing / cls.delta;
   const uint32_t used = layer.used[s * classes_.size() + c];
-  // Ignore a single increment, because expand_directed() has already tried that.
+  // Give up unless `missing` is an exact multiple of the delta and enough increments are left. A
+  // count of 1 is handled elsewhere.
   if (count < 2 || count * cls.delta != missing || count > cls.invokes.size() - used) return 0;
   const uint32_t whole = static_cast<uint32_t>(count);
-  // All the increments that we need must have started by the time `limit`. Otherwise, another
-  // operation would have to come first.
+  // `limit` is the deadline for these increments to take effect. Fail if the last of them had not
+  // even been invoked by then.
   if (cls.invokes[used + whole - 1] > layer.states[s].limit) return 0;
   // Check that none of these `count` equal increments would take the counter out of bounds. They
   // all move the counter in the same direction, so it is enough to check the first and the last
@@ -450,8 +444,8 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
     // The code below tries to bring the counter to the value that `op` saw. Skip `op` if the
     // counter already has that value, or if `op` was rejected and so reported no value.
     if (op.kind == SearchOp::Kind::kRejected || op.pre == state.value) continue;
-    // Suppose that the counter is 3, but `op` saw 5. A request to add 2 may have timed out and
-    // still taken effect, which would explain this. Look for such requests.
+    // The counter is, say, 3, but `op` read 5. Perhaps an increment of +2 timed out but still took
+    // effect. Look up the timed-out increments that match the difference.
     const auto [low, high] = classes_of(__int128{op.pre} - state.value);
     if (low == high && !several) continue;
     const uint32_t* pending = layer.pending.data() + state.pending_begin;
@@ -469,15 +463,15 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   }
 }
 
-// Tries to explain the value that an operation saw by a sum of several unanswered increments. For
-// example, if the counter is 3 and a read returned 9, the missing 6 could be 2+2+2 or 1+5. The
-// search gets a new state to explore for each combination found.
+// Suppose that the counter is 3, but the next read returned 9. No single timed-out increment adds
+// 6, but several together might, such as 1+5. This function adds each such combination to the
+// search.
 void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
   const State state = layer.states[s];
-  // Each search state has a list of the operations that may come next, which starts at
-  // `pending_begin`. Get the i-th operation of that list.
+  // Suppose that the counter is 3, but `op` is a read that returned 9. Other increments must have
+  // added 6 in between. `missing` is this amount.
   const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
   const __int128 missing = __int128{op.pre} - state.value;
   for (size_t c = 0; c < classes_.size(); ++c) {
@@ -493,10 +487,9 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   }
 }
 
-// Suppose that the counter is 3 in layer.states[s], but pending operation `i` is a read that
-// returned 5. The caller has found unanswered increments (`batch`) that make up the difference.
-// This function applies those increments and then the operation, and stores the result as a new
-// search state.
+// A read returned 5, but the counter is only 3. The caller has found timed-out increments (`batch`)
+// that add the missing 2. This function applies them, then the read (operation `i`), and saves the
+// new state.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
   // `p` is the index in ops_ of the operation that we want to execute.
@@ -510,9 +503,8 @@ void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& bat
     take_increment(p);
   }
   settle();
-  // The search groups its states by how many successful increments they have applied. If the new
-  // state has just applied one more, it goes into the next group (`next`). Otherwise, it stays in
-  // the current group (`layer`).
+  // `layer` holds the states that have applied N successful increments, and `next` holds those with
+  // N + 1. If this operation was an increment, the new state goes into `next`.
   add_scratch(is_increment ? next : layer, parent);
 }
 
@@ -521,8 +513,8 @@ void StateSpace::cut(Layer& layer, size_t width) {
   std::vector<uint32_t>& ranking = ranking_;
   ranking.resize(layer.states.size());
   std::iota(ranking.begin(), ranking.end(), 0U);
-  // Move the `width` best states to the front. States that have spent fewer unanswered increments
-  // are better, because they have more options left.
+  // Partially sort the states, so that the `width` most promising ones come first. A full sort is
+  // not needed, because the rest will be dropped.
   std::nth_element(ranking.begin(), ranking.begin() + static_cast<ptrdiff_t>(width), ranking.end(),
                    [&](uint32_t a, uint32_t b) {
                      const State& x = layer.states[a];
@@ -590,8 +582,8 @@ void StateSpace::reset_trails() {
 }
 
 void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
-  // Each search state has a trail: the list of operations that led to it. First find the trails
-  // that are still needed, and set places[t] to 1 for each such trail t.
+  // This is a garbage collector for the recorded search paths. First mark the paths that are still
+  // in use: places[t] = 1 means "keep path t".
   std::vector<uint32_t> places;
   if (!budget_.make_room(places, trails_.size())) return;
   places.assign(trails_.size(), 0);
@@ -604,9 +596,8 @@ void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
   for (size_t t = trails_.size(); t-- > 1;) {
     if (places[t] != 0) places[trails_[t].parent] = 1;
   }
-  // Compact trails_ by moving the entries that are kept to the front. So far, places[t] only said
-  // whether to keep entry t. The loop overwrites this flag with the entry's new position, which is
-  // needed to update the links to the entry.
+  // Deleting entries from trails_ shifts the remaining ones. Anything that refers to them by index
+  // must then be updated. So record each entry's new index in `places`.
   places[0] = 0;
   uint32_t trail_count = 1;
   uint32_t op_count = 0;

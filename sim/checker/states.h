@@ -52,8 +52,9 @@ struct SearchOp {
   uint32_t index;  // position in the history
   Kind kind;
 
-  // Returns true if this operation is a read that returned `value`, or a rejected increment that
-  // would indeed go out of bounds if the counter were at `value`.
+  // Could this operation have seen the counter at `value` and left it unchanged?
+  // - A get: yes, if it returned `value`.
+  // - A rejected increment: yes, if `value` plus its delta is out of bounds.
   bool observes(int64_t value) const {
     if (kind == Kind::kGet) return pre == value;
     return kind == Kind::kRejected && (value < pre || value > post);
@@ -93,13 +94,11 @@ struct State {
   // The earliest return time among the operations that still have to be executed. An operation that
   // started after this time cannot come next.
   int64_t limit = 0;
-  // A score for choosing between search states; lower is better. It is the sum of the return times
-  // of the successful increments applied so far, scaled down to avoid overflow. Increments that
-  // returned early should be applied first, because more operations have to wait for them.
+  // The search prefers states that execute the oldest increments first. Such states have a low
+  // value here, which is the sum of the executed increments' return times (scaled down).
   uint64_t lateness = 0;
-  // The index of the first operation that cannot be applied yet, because an operation that finished
-  // before it started has not been applied. The operations are sorted by start time, so all later
-  // ones cannot be applied either.
+  // The search looks at the operations in order of start time. This is the index of the first one
+  // that it has not considered yet.
   uint32_t next = 0;
   uint32_t spent_count = 0;  // how many increments with an unknown outcome have taken effect
   // Identifies the sequence of operations that led to this state. It is an index into
@@ -117,11 +116,11 @@ struct State {
 struct Layer {
   // No state is stored twice, even if several orders of the operations lead to it.
   std::vector<State> states;
-  // For each state, the operations that could take effect next, as positions in StateSpace::ops().
-  // The lists of all states are stored one after another.
+  // Every search state needs a list of the operations that may come next. To avoid one allocation
+  // per state, all these lists share this vector. Each element is an index into StateSpace::ops().
   std::vector<uint32_t> pending;
-  // The increments that the search should try next from each state. An element i means the state's
-  // i-th pending operation.
+  // The increments that the search should try next. Each search state has its own range in this
+  // vector (see State).
   std::vector<uint32_t> candidates;
   // How many unanswered increments of each kind have taken effect in each state. This is a table
   // with one row per state, stored row by row.
@@ -195,12 +194,11 @@ class StateSpace {
   // Frees the memory of the layer and leaves it empty.
   void free(Layer& layer);
 
-  // The search remembers which operations led to each state, under an ID in State::trail. Given
-  // that ID, this function appends the operations to `order`, from first to last.
+  // A trail is the sequence of operations that led to a search state. This function appends the
+  // trail with the ID `trail` to `order`.
   void write_trail(uint32_t trail, Linearization& order) const;
-  // Deletes all trails. A trail lists the operations that led to a state of the search. Afterwards,
-  // the caller must set State::trail to 0 in every state that is still in use. Otherwise, those
-  // states would refer to deleted trails.
+  // A trail records how the search reached a state. This function deletes all trails. Existing
+  // states still refer to them, so the caller must set each State::trail to 0.
   void reset_trails();
   // Returns true if the recorded search paths (trails) use so much memory that the caller should
   // clean them up with keep_trails().
@@ -229,9 +227,8 @@ class StateSpace {
     // The batch begins with `first_count` identical increments from classes_[first_class].
     size_t first_class;
     uint32_t first_count;
-    // A batch is either one increment repeated ("+2, +2, +2") or two different increments ("+2,
-    // +5"). In the first case, this field is kNone. In the second case, it identifies the +5, as an
-    // index into the list of distinct increments (classes_).
+    // The search sometimes executes two different increments in one step. This field then
+    // identifies the second one, as an index into classes_. Otherwise, it is kNone.
     size_t second_class;
   };
 
@@ -281,9 +278,8 @@ class StateSpace {
   // The search builds a new state here before it decides whether to keep it. The scratch_* vectors
   // below belong to this state.
   State scratch_;
-  // True while scratch_.limit is up to date. That field caches the earliest return time of all
-  // pending operations, which is slow to compute. Set this flag to false when you remove the
-  // operation that returned first.
+  // True if the cached value scratch_.limit is up to date. If false, enable() recomputes the value
+  // before using it.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
   // The increments that the search can try next, as indexes into scratch_pending_. Only the first

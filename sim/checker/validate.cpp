@@ -155,9 +155,9 @@ class Replay {
   }
 
  private:
-  // Begins to replay the operations of the next counter, starting from its initial value. Only one
-  // counter's value is tracked at a time, so the linearization must list all operations of one
-  // counter before those of the next.
+  // This class replays the operations one counter at a time: first all operations on counter "a",
+  // then all on "b". Call this function when a new counter begins, to start again from the initial
+  // value.
   void start_counter(const std::string& counter) {
     counters_.push_back(&counter);
     value_ = options_.initial;

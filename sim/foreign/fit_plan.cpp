@@ -11,10 +11,9 @@
 namespace tally::sim {
 
 bool is_allowed(const System& system, FaultKind kind) {
-  // The simulator can also test systems other than Tally, but three faults work only for Tally
-  // itself, with one Raft group:
-  // - LOST_WRITE and NEW_DISK need to know the format of Tally's files.
-  // - FALSE_ALARM tricks Tally's connection monitoring into believing that a node has died.
+  // Never allow the faults that rely on Tally's internals:
+  // - LOST_WRITE and NEW_DISK need to know Tally's file format.
+  // - FALSE_ALARM makes Tally believe that a healthy node has died.
   const bool needs_tally = kind == LOST_WRITE || kind == NEW_DISK || kind == FALSE_ALARM;
   return !needs_tally && system.survives(kind);
 }

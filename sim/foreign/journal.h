@@ -16,8 +16,8 @@ namespace tally::sim {
 // was reported as durable, and perhaps some later ones, but never a partial record.
 class Journal {
  public:
-  // Creates a journal that stores its records in `file`. It passes `token` with its disk calls, so
-  // that the node can recognise their results (see on_disk_done()).
+  // Creates a journal that writes to `file` on `disk`. It tags its disk requests with `token`, so
+  // that the node can recognise the replies.
   Journal(Disk& disk, std::string file, DiskToken token)
       : disk_(disk), file_(std::move(file)), token_(token) {}
 
@@ -30,8 +30,8 @@ class Journal {
   // Call this every time the node wakes up. If records are waiting and the journal is not busy, it
   // starts writing them to disk.
   void flush();
-  // The disk reports finished operations to the node, not to the journal. So the node must call
-  // this function when one of the journal's operations succeeds. If one fails, the node must stop.
+  // Call this whenever the disk reports that one of the journal's writes or syncs has succeeded. If
+  // the disk reports a failure, stop the node.
   void on_disk_done();
   // Returns true if all added records are durable.
   bool is_durable() const { return waiting_.bytes.empty() && writing_.bytes.empty(); }

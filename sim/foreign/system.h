@@ -141,8 +141,8 @@ class SystemNode {
   // the voters never change.
   virtual std::optional<std::vector<NodeId>> voters() const { return std::nullopt; }
 
-  // ---- Optional: administrator commands, such as "take a snapshot". The simulator injects them at
-  // random times, like faults, but only if System::survives() allows them.
+  // ---- Optional: administrator commands, which the simulator sends at random times. Implement
+  // those that your system supports, and declare them in System::survives().
 
   // Asks this node, which is the leader, to hand leadership over to the node `to`. Used by the
   // fault TRANSFER.

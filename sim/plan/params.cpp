@@ -235,9 +235,10 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
     faults.set_aimed_percent(100);
     return;
   }
-  // The goal here is a follower that starts to receive a snapshot from one leader, but then gets
-  // log entries from the next leader. Crashes make followers fall behind, so that they need a
-  // snapshot. Leadership transfers then change the leader halfway through.
+  // Try to provoke this rare case:
+  // 1. A follower crashes and falls behind.
+  // 2. The leader starts sending it a snapshot.
+  // 3. Leadership is transferred, and the new leader sends log entries instead.
   faults.set_crash(1);
   faults.set_take_snapshot(1);
   faults.set_transfer(1);
@@ -351,9 +352,8 @@ Params draw_params(uint64_t seed) {
   // - An administrator replaces a node whose data is lost.
   auto& faults = *params.mutable_faults();
   if (params.spares() > 0) {
-    // Delay the first fault, so that the clients get some answers first. A membership change
-    // followed by disk damage can stop the group permanently, and a run without any answers would
-    // test nothing.
+    // Let the clients get some work done before the first fault. The faults below can stop the
+    // group forever, and the run would then test nothing.
     faults.set_calm_start_ms(15 * election_ms);
     faults.set_change_members(swarm.one_of("faults.change_members", {2, 8}));
     if (params.nodes() >= traits_of(NEW_DISK).nodes_min) {

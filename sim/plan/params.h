@@ -18,9 +18,8 @@ Params calm_params();
 // mix of faults (swarm testing). At least one group of faults is always enabled.
 Params draw_params(uint64_t seed);
 
-// Sending a large snapshot in tiny pieces takes very many simulator events. So if `params` asks for
-// tiny pieces, this function makes snapshots less frequent. Call it for every state machine except
-// the counters, whose snapshots are small.
+// Adjusts `params` for a state machine with large snapshots. If sending them would be too slow to
+// simulate, it makes the nodes take snapshots less often.
 void fit_to_larger_state(Params& params);
 
 // Sets one parameter. `assignment` contains its path and its value, such as

@@ -57,8 +57,8 @@ class Drawer {
     const Params::Faults& faults = params_.faults();
     const auto* descriptor = faults.GetDescriptor();
     const auto* reflection = faults.GetReflection();
-    // Choose a kind with a probability proportional to its weight. The weight of kind N is in the
-    // protobuf field number N + 2 of Params::Faults.
+    // Pick a random kind of fault. Kinds with a higher weight in Params::Faults are more likely.
+    // First, add up all the weights.
     int64_t total = 0;
     for (int kind = FaultKind_MIN; kind <= kLastDrawnKind; ++kind) {
       total += reflection->GetInt64(faults, descriptor->FindFieldByNumber(kind + 2));
@@ -277,11 +277,12 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   const int64_t node = drawer.between(entry, Aspect::kNoteNode, -params.nodes(), params.nodes());
   if (node > 0) note.set_node(node);
   const bool takes_turns = fault.kind() == TRANSFER && fault.has_period_ms();
-  // True if the fault still makes sense when its targets are replaced with any one node.
+  // True if we are free to choose which node this fault hits. For example, ISOLATE_LEADER gives no
+  // choice, because it must hit the leader.
   const bool any_target = fault.target_size() > 0 && fault.kind() != ISOLATE_LEADER &&
                           fault.kind() != BRIDGE && fault.kind() != CHANGE_MEMBERS && !takes_turns;
-  // In half of the cases, aim the fault at the node that triggered it. The target SUBJECT means
-  // "the node that reported the triggering event".
+  // Half of the time, turn "when a node becomes the leader, crash node 3" into "when a node becomes
+  // the leader, crash that node". The same goes for other events and faults.
   if (any_target && drawer.between(entry, Aspect::kSubject, 0, 1) == 1) {
     fault.clear_target();
     fault.add_target()->set_role(SUBJECT);
@@ -331,8 +332,8 @@ bool is_certain(const Fault& fault, const Params& params) {
   if (fault.kind() == BRIDGE) {
     return fault.peer_size() > 0 && fault.peer_size() < params.nodes() - 1;
   }
-  // A fault that only damages stored data may have no effect, because the disk may still be empty.
-  // So such a fault counts as certain only if it also crashes the node.
+  // If the disk is still empty, there is nothing to damage. The fault then has an effect only if it
+  // also takes the node down.
   if (traits.damages) return takes_down(fault);
   return traits.certain;
 }

@@ -13,9 +13,8 @@
 
 namespace tally::sim {
 
-// The largest random value for Fault::place. A fault that damages a disk hits the byte at `place`
-// modulo the size of the data. This limit exceeds the size of any simulated disk, so every byte can
-// be hit.
+// To choose which byte of a disk to damage, we draw a random number up to this limit, and take it
+// modulo the data's size.
 inline constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
 
 // Returns a random list of faults for a run, sorted by time and numbered from 1. All of them begin

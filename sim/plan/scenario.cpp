@@ -340,8 +340,8 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
                              ScenarioPart* culprit) {
   Scenario plain = scenario;
   plain.clear_varied();
-  // Validate the scenario twice: without and with the --set options. It must be valid on its own,
-  // because we make our random changes before applying the options.
+  // The scenario must be valid as written, because we derive a random variation from it. It must
+  // also be valid with the user's --set options.
   std::string error = make_run_spec(plain, seed, {}, spec, culprit);
   if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;
@@ -376,8 +376,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   // - The user named no scenario. Then one seed in four gives a variation.
   if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
-    // Fall back to a fully random run if this variation is invalid with the user's options, or if
-    // we are not testing a single Tally group.
+    // Use the scenario that we just drew, if it works with the user's options. Otherwise, fall
+    // through to a fully random run.
     if (make_run_spec(variation, seed, assignments, spec).empty() &&
         make_system(spec.params) == nullptr) {
       spec.begins_like = variation.name();
@@ -400,8 +400,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   Params base = scenario.swarm() ? draw_params(seed) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;
-  // The default or random parameters in `base` are meant for testing Tally with counters. Adjust
-  // them if this run tests another system or state machine.
+  // The default parameters suit Tally, but not every system. For example, they may enable faults
+  // that another system cannot handle. So adapt them to the system and state machine under test.
   const std::unique_ptr<System> system = make_system(spec.params);
   if (system != nullptr) fit_params(*system, base);
   if (!has_counters(spec.params)) fit_to_larger_state(base);

@@ -21,8 +21,7 @@ struct ScenarioPart {
   // If the error is in a list, this is the index of the wrong element, counted from 0. For example,
   // `field` "fault" with `index` 2 means the third fault. -1 if the error is not in a list.
   int index = -1;
-  // The nested field that contains the error. For example, "trigger.at_ms" if a fault has a wrong
-  // start time.
+  // The dotted path to the invalid field, such as "trigger.at_ms" for a fault's start time.
   std::string path;
 };
 
@@ -45,8 +44,9 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 // string if no position is known.
 std::string place_of(const ScenarioPart& part, const TextPlaces& places);
 
-// Returns the default scenario, in which the seed chooses everything. Three runs in four are fully
-// random. The fourth takes a file from scenarios/ and changes it slightly.
+// Returns the scenario that is used when the user names none. For three seeds in four, it generates
+// random parameters and faults. For the fourth, it runs a hand-written test from scenarios/ with
+// small random changes.
 Scenario swarm_scenario();
 // Returns the scenario for `--scenario like:all`. Each of its runs picks a random file from
 // scenarios/ and changes it slightly.

@@ -29,8 +29,8 @@ enum class Stream : uint64_t {
   // Random numbers that make the nodes' clocks inexact. Each node gets one number for its clock's
   // offset, and one for its clock's speed.
   kClock = 6,
-  // The stream of random numbers for batching. When input arrives, a node waits for a random time,
-  // so that it can handle several inputs together.
+  // Random numbers for the short delay between a message's arrival and its processing. Messages
+  // that arrive during this delay are processed together, as a group.
   kGrouping = 7,
   // Random numbers for election timeouts. Each node gets one number, and uses it as the seed for
   // all its timeouts.

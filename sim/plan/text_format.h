@@ -20,11 +20,11 @@ enum class UnknownFields : bool { kRefused = false, kAccepted = true };
 // are counted from 1.
 class TextPlaces {
  public:
-  // Returns the position of a field in the text as "file:line:column: ", or an empty string if the
-  // field is missing. Examples:
-  // - of("fault[2].target[1].node") finds a nested field.
-  // - of("fault.target") means of("fault[0].target[0]").
-  // - of("fault.target", 2) means of("fault[0].target[2]").
+  // Returns "file:line:column: " for the field at `path`, or "" if the field is missing. These
+  // three calls all find the same field:
+  // - of("fault[0].target[2]")
+  // - of("fault[0].target", 2)
+  // - of("fault.target", 2), because an omitted index is 0
   std::string of(std::string_view path, int index = 0) const;
   // Works like changing into a subdirectory: the returned object looks up names inside `field`. So
   // inside("target").of("node") finds the field "target.node".

@@ -142,9 +142,8 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   const int64_t election_ms = params.raft().election_timeout_ms();
   const int64_t middle_ms = drawer.between(Aspect::kMiddle, 0, params.duration_ms() - 1);
   const int64_t calm_ms = kCalmTimeouts * election_ms;
-  // The cluster needs a quiet period of `calm_ms` to commit entries. Normally, this is the time
-  // before the random faults begin at `middle_ms`. If they begin too early for that, add a quiet
-  // period at the end of the run.
+  // The cluster needs some calm time to commit entries. If the run has too little at the start, add
+  // a calm period at the end.
   const int64_t calm_end_ms = middle_ms < calm_ms ? calm_ms : 0;
   const int64_t damage_majority = params.faults().damage_majority();
   Params::Faults& faults = *params.mutable_faults();
@@ -157,8 +156,7 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   // How long the random faults go on.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
-  // Limit the average time between faults, so that at least one random fault happens well before
-  // the run ends.
+  // Make faults frequent enough that even a short run gets several of them.
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
   faults.set_calm_start_ms(middle_ms);
@@ -179,8 +177,8 @@ void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   if (trigger.has_when()) {
     const int64_t deadline_ms = trigger.has_deadline_ms() ? trigger.deadline_ms() : calm_from_ms;
     trigger.set_deadline_ms(std::max(trigger.from_ms(), std::min(deadline_ms, calm_from_ms)));
-    // This fault may start just as the final calm period begins. Let it last only half of that
-    // period, so that the cluster still has time to commit entries.
+    // Keep this fault short. Even if it starts late, the cluster must have time to commit entries
+    // before the run ends.
     length_ms = kCalmTimeouts / 2 * election_ms;
   }
   // Shorten the fault to `length_ms` if it would last longer. A missing duration means that there

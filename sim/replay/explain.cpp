@@ -237,9 +237,8 @@ using Deeds = std::map<std::pair<std::string, std::string>, int>;
 // If a node does the same thing again and again, `explain` prints only this many lines about it.
 constexpr int kTold = 2;
 
-// A node may do the same thing again and again, such as starting elections. This function counts
-// such actions in `deeds`. It returns true if `line` contains only actions that we have already
-// seen often enough.
+// Returns true if this trace line can be hidden, because earlier lines have already shown the same
+// actions several times. `deeds` counts how often each action has appeared, and is updated here.
 bool is_repeat(const Story::Line& line, Deeds& deeds) {
   // A trace line has the form "cause -> action; action".
   constexpr std::string_view kArrow = " -> ";

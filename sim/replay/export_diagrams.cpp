@@ -51,8 +51,8 @@ VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
   if (history.empty()) return history[at];
   const auto newest = std::prev(history.end());
   if (newest->first >= at) return newest->second;
-  // `history` has no entry for the time `at` yet. Create one as a copy of the newest entry, because
-  // the caller will modify it and we still need the old value.
+  // The caller is about to change the vector clock. But clock_at() must still be able to return the
+  // old value. So copy the clock into a new entry, and let the caller change the copy.
   return history.emplace_hint(history.end(), at, newest->second)->second;
 }
 

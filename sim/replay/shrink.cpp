@@ -35,13 +35,13 @@ constexpr uint64_t kOtherSeeds = 24;
 // that is already small is quick to simulate, so it gets this many retries, which is more than
 // usual.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
-// When we retry a simplified run with other seeds, all retries together should simulate about this
-// many events. So shorter runs get more retries.
+// The budget for retrying a run with other seeds, in simulated events. For example, it is enough
+// for 40 retries of a run with 5,000 events.
 constexpr int64_t kEventsForSeeds = 200'000;
 // The maximum number of other seeds to try when a simplified run no longer shows the bug.
 constexpr uint64_t kOtherSeedsMax = 80;
-// How many other seeds to try after removing clients. The removal changes all random choices, so
-// the run may miss the bug merely by chance.
+// We want to reproduce a bug with as few clients as possible. But a run with fewer clients has
+// different timing, and may miss the bug by chance. So we try up to this many other seeds.
 constexpr uint64_t kSeedsForClients = 4;
 // To simplify a long failing run, we first try to hit the same bug in a short random run. These are
 // the durations that we try, measured in election timeouts.
@@ -280,7 +280,7 @@ class Shrinker {
     return false;
   }
 
-  // ---- Turning a random run into a fixed script of what happened in it
+  // ---- Recording what a random run did, so that we can edit and replay it
 
   // Tries to turn a random run into a fixed script. `record` says when each fault began and which
   // operations the clients sent, and we write these into the run's description. Each change is kept
@@ -626,10 +626,8 @@ class Shrinker {
     }
   }
 
-  // Removes operations before `position` as long as the run still fails, and returns true if it
-  // removed any. `index` is a log index in the request at `position`, and is adjusted to match. For
-  // example, if we remove three earlier commands, entry 10 becomes entry 7, so the request must now
-  // say 7.
+  // Removes unneeded operations before `position`, and returns true if there were any. This
+  // renumbers the log entries, so the log index `index` is lowered to match.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -822,8 +820,8 @@ class Shrinker {
     candidate.params.set_groups(best_.params.groups());
     candidate.params.set_duration_ms(duration_ms);
     candidate.params.set_steady_ms(best_.params.steady_ms());
-    // If the failure is a hang, keep the current limit on the number of events. Every trial run
-    // that hangs continues until this limit, so the higher default limit would waste time.
+    // Do not reset event_count_max if the bug is a hang. We lowered this limit on purpose, to
+    // detect hangs faster.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
     // Switching to the default parameters may hide the bug by chance, so try other seeds as well.
@@ -913,9 +911,8 @@ class Shrinker {
       if (best_.plan[position].clients()) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_clients(); });
       }
-      // Try to simplify the fault by clearing its list of peers. Skip MESSAGES faults, which
-      // disturb the messages sent to those peers: an empty list would make them disturb messages to
-      // all nodes.
+      // The following simplification does not suit MESSAGES faults: "drop messages to n2" would
+      // become "drop messages to everyone".
       if (best_.plan[position].kind() != MESSAGES) {
         // Try to turn "cut n1 off from n2 and n3" into the simpler "cut n1 off from everyone".
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_peer(); });

@@ -37,8 +37,8 @@ bool reduce_list(std::vector<Item>& items, Serves serves,
     return true;
   }
   bool reduced = false;
-  // First try keeping only every 64th item, then every 32nd, and so on. Often, any few items are
-  // enough to trigger the bug.
+  // As a shortcut, try a small sample of the list first: every 64th item, then every 32nd, and so
+  // on. A sample often still triggers the bug.
   for (size_t step = 64; step >= 2; step /= 2) {
     if (items.size() < 2 * step) continue;
     std::vector<Item> kept = thinned(items, step);

@@ -42,8 +42,9 @@ int64_t draw_begin_ms(const RunSpec& spec, int64_t end_ms, Dice& dice) {
   return std::max<int64_t>(0, times[static_cast<size_t>(which)] - lead_ms);
 }
 
-// Returns the faults for a copy of the run `spec` that skips the first `begin_ms` milliseconds. The
-// faults are taken from `spec`, but some are dropped or moved in time at random.
+// We shorten the failing run `spec` by cutting off everything before `begin_ms`. This function
+// returns the faults for the shortened run. It varies them at random, because we do not know which
+// timing triggers the bug.
 std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice) {
   const Params::Raft& raft = spec.params.raft();
   const int64_t shift_ms_max = dice.one_in(3) ? raft.election_timeout_ms() : raft.heartbeat_ms();
@@ -114,9 +115,8 @@ void lower_numbers(std::vector<ClientOperation>& operations, Dice& dice) {
   }
 }
 
-// Randomly changes `params` so that snapshots are more frequent or the network is slower. Some bugs
-// need a snapshot or a busy follower, and a short run has too few operations to cause either with
-// the original settings.
+// Randomly makes snapshots more frequent or the network slower. This helps a short run to hit bugs
+// that normally need a long run.
 void change_params(Params& params, Dice& dice) {
   if (dice.one_in(2)) {
     Params::Raft& raft = *params.mutable_raft();

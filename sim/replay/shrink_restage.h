@@ -1,5 +1,5 @@
-// Tries to reproduce a bug with only the last few faults and operations of a long run. This helps
-// with timing bugs, which disappear when operations are removed one by one.
+// A long failing run is hard to debug. This file generates short runs that resemble its end, in the
+// hope that one of them shows the same bug.
 #pragma once
 
 #include <cstdint>

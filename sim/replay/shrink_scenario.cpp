@@ -79,9 +79,8 @@ std::string capitalized(std::string text) {
   return text;
 }
 
-// A generated scenario file begins with a comment that summarizes the failing run. This function
-// returns the indexes of the client operations to list in that summary: the first kToldMax, plus
-// any that are named in the error `message`.
+// Returns the indexes of the operations worth showing in a summary of the run: the first few, and
+// any that the error `message` mentions.
 std::vector<size_t> told_operations(const RunSpec& spec, const std::string& message) {
   std::vector<size_t> told;
   for (size_t i = 0; i < spec.operations.size(); ++i) {

@@ -57,8 +57,8 @@ bool Directories::is_listed(const TallyHost& host, const TallyHost& peer) const 
                                                nodes_[peer.number()].was_added);
 }
 
-// Looks up `peer` in `host`'s list of members. Returns null if `peer` is not listed, or if the list
-// still refers to an older node that had the same id.
+// Returns the entry for `peer` in `host`'s list of members. Returns null if there is no entry, or
+// if the entry dates from before `peer` lost its disk.
 const Member* Directories::find(const TallyHost& host, const TallyHost& peer) const {
   for (const Member& member : nodes_[host.number()].lists.own().members) {
     if (member.id == peer.id() && is_listed(host, peer)) return &member;
@@ -67,9 +67,8 @@ const Member* Directories::find(const TallyHost& host, const TallyHost& peer) co
 }
 
 std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost*>& running) const {
-  // Find the nodes that can no longer catch up with the group. A node learns about new members only
-  // from members that it already knows. If all the members it knows were replaced while it was
-  // down, it refuses every connection from the group.
+  // Find the nodes that are stuck with an outdated member list. Such a node recognizes none of the
+  // other members, and so refuses their connections.
   if (running.empty()) return {};
   const auto list_index = [&](const TallyHost* host) {
     return nodes_[host->number()].lists.own().index;
@@ -79,12 +78,11 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
     const Member* member = find(*host, *peer);
     return member != nullptr && member->votes;
   };
-  // The nodes that know who the current voters are. Below, we also add the nodes that will find
-  // this out when they catch up.
+  // The nodes that know all current voters. An outdated node can get the new member list from one
+  // of them.
   std::vector<const TallyHost*> informed;
-  // A voter refuses connections from members that it does not know. So an outdated member list can
-  // cut it off from the group. Collect these voters here; non-voters accept unknown members, and
-  // are not at risk.
+  // A voter that missed a membership change does not know the new members, and refuses their
+  // connections. So it may never catch up. `behind` collects such voters.
   std::vector<const TallyHost*> behind;
   for (const TallyHost* host : running) {
     const bool knows_all = std::ranges::all_of(running, [&](const TallyHost* peer) {
@@ -127,8 +125,8 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // Handle a message that was sent before the sender's disk was replaced. In a real network, such a
   // message can still arrive, over a connection that was opened before the replacement.
   if (sent_at < sender.disk_since) {
-    // Deliver the old message only if the receiver does not know about the sender's new disk yet.
-    // Once it knows, a real node closes the old connection.
+    // The sender lost its disk after sending this message. A real receiver disconnects as soon as
+    // it finds that out. So deliver the message only if the receiver has not found out yet.
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());
   }

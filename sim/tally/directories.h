@@ -28,9 +28,8 @@ class Directories {
   // Returns true if a message that `from` sent at `sent_at` reaches `to`. Returns false if either
   // node refuses the connection, for example because its peer has a new disk.
   bool are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
-  // Returns true if `host` may count `peer` towards a quorum. Suppose that node 3 loses its data,
-  // and `peer` is the new node 3. As long as `host` still lists the old node 3 as a member, the
-  // result is false, because `peer` lacks the old node's votes and log entries.
+  // Returns true if `host` recognizes `peer` as a member, and so may count it towards a quorum. A
+  // member that has lost its data is no longer recognized.
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
   // Call this after each step of the node on `host`, so that this object notices when the node's
   // list of members changes or is committed.

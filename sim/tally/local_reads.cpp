@@ -159,8 +159,8 @@ void LocalReads::check(const Reader& reader, LogIndex index, Duration age) {
   }
 }
 
-// Returns the commit index as it was some time ago. `age` says how long ago, measured with a node's
-// clock. That clock may run slow, so to be safe, the function looks back slightly further.
+// Returns how many entries were committed at least `age` ago, with a small safety margin for clock
+// drift.
 LogIndex LocalReads::committed_before(Duration age) const {
   if (age == kAgeUnknown) return LogIndex(0);
   // `age` was measured with a node's clock, which may run slow. Compute how much time may really

@@ -48,9 +48,8 @@ class LocalReads {
   // If `envelope` is addressed to the local client on `host`, delivers it and returns true. Call
   // this for every outgoing message, and send the message only if it returns false.
   bool take_answer(uint32_t host, const Envelope& envelope);
-  // Call this after each step of the node on `host`. The host's client may be waiting to read until
-  // the node has applied a certain log entry. If that entry is now applied, this function completes
-  // the read.
+  // Call this whenever the node on `host` has handled an event. If a read was waiting for the node
+  // to catch up, it may now complete.
   void after_step(const TallyHost& host);
 
   // During the run, this class collects the answers to all linearizable reads. Call this function
@@ -65,9 +64,8 @@ class LocalReads {
     kReadIndex,
     // The client sends a query, and accepts only an answer that is up to date.
     kQuery,
-    // The client sends a token, which is the term and index of a log entry. The node must apply
-    // this entry before it answers (see Token in core/wire/message.h). The simulated clients share
-    // their tokens, and always send the newest one.
+    // The client tells the node: "Answer only after you have applied this log entry." The entry's
+    // term and index are called a token (see core/wire/message.h).
     kToken,
     // The client accepts an answer even if no leader has confirmed that it is up to date.
     kStale,

@@ -278,9 +278,8 @@ void NeedlessElections::check_step_down(const TallyHost& host, const Watched& no
 void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
                                    Oracles& oracles) const {
   if (host.node().last_output().accepted.empty()) return;
-  // A client's write and a follower's "disk full" report can reach the leader in the same step. The
-  // leader may handle the write first, and is then right to accept it. So judge the leader only by
-  // the reports from earlier steps (`full_before`).
+  // Use `full_before` rather than `full`. A follower may have reported a full disk just after the
+  // leader accepted the write, and that is not the leader's fault.
   const bool has_room = host.node().raft().members().quorum_value<bool>(
       [&](NodeId id) { return (node.full_before >> (id.value() - 1) & 1) == 0; });
   if (has_room) return;
@@ -296,8 +295,8 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
 // timeout.
 void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
                                        Oracles& oracles) const {
-  // If no quorum has answered recently, even when we count every follower, the leader should have
-  // stepped down.
+  // If no quorum has answered within the last election timeout, the leader should have stepped down
+  // by now.
   if (!is_answered(host, node, /*ignored=*/0)) {
     oracles.violate("leadership", "a leader leads on although no quorum answers it",
                     fmt::format("{} leads term {}; no quorum has answered anything that it sent "

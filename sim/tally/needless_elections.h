@@ -94,12 +94,11 @@ class NeedlessElections {
     // True if a leader's message is waiting to be handled, but the node has meanwhile learned that
     // this leader has died. The message is then no sign that the leader is alive.
     bool is_arrived_gone = false;
-    // The highest term in the messages that the node is about to handle. Vote requests normally do
-    // not count, because a node with a working leader must ignore them. They count only if the
-    // sender is that leader itself, or was asked by a leader to take over.
+    // The highest term in the node's unread messages. Vote requests that the node must ignore are
+    // left out.
     Term told_term;
-    // For a leader: when it sent the newest message that each follower has answered, by the
-    // leader's clock. The leader must step down if too few of these times are recent.
+    // For a leader: the time of its last confirmed contact with each follower, by its own clock.
+    // Used to check that it steps down without a quorum.
     std::vector<Time> answered;
     // For a leader: the followers that have reported a full disk in their newest answer. There is
     // one bit for each node, and bit 0 stands for node 1.
@@ -107,9 +106,8 @@ class NeedlessElections {
     // We need to notice when a leader adds a member. So we keep its previous list of members here,
     // as a bit mask. Bit N stands for node N.
     uint32_t members = 0;
-    // A leader may accept a write just before it reads a "disk full" report, which is no bug. So
-    // this mask of followers with full disks leaves out reports that have only just arrived. Bit 0
-    // stands for node 1.
+    // The followers whose disks the leader definitely knows to be full. Reports that have only just
+    // arrived are not included. Bit 0 stands for node 1.
     uint32_t full_before = 0;
     // For a leader: the followers that have reported a damaged log at any time in this term. Bit 0
     // stands for node 1.

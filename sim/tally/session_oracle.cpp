@@ -92,9 +92,8 @@ bool SessionOracle::has_room_for(const LogCommand& command) const {
         return each.second.origin == command.origin &&
                each.second.is_question == command.command.empty();
       }));
-  // The table of idempotency keys has limited room, and one client IP address must not fill it. So
-  // an address gets another key only if it holds fewer keys than its quota, and also fewer than the
-  // table has free slots.
+  // Limit the number of keys per IP address. The first limit is fixed. The second shrinks as the
+  // table fills up, so that room is left for other clients.
   return held < command.origin_key_count_max && held < command.key_count_max - keys_.size();
 }
 

@@ -117,8 +117,8 @@ std::optional<std::vector<Member>> TallyCluster::next_members(
   std::vector<Member> next = next_step(leader, fault, targets);
   if (next == leader.members().list()) return std::nullopt;
   const TallyHost& host = host_at(leader.number());
-  // A directory id of 0 means that the member's data directory is unknown. Fill in the ids that the
-  // leader has learned since.
+  // A member's directory id identifies its disk, so that a replaced disk can be detected. Some
+  // members still have 0, which means unknown. Fill in their ids from what the leader knows.
   for (Member& member : next) {
     if (member.directory_id != 0) continue;
     member.directory_id =

@@ -252,9 +252,8 @@ bool TallyHost::request_members(std::vector<Member> members, std::string& refusa
 uint64_t TallyHost::priority() const {
   const int64_t period_ms = env_.params.raft().priority_ms();
   if (period_ms == 0) return RaftConfig().priority;
-  // Each node's priority for becoming leader changes at random, but only until the simulator stops
-  // injecting faults. After that, the simulator tests whether the cluster makes progress, and more
-  // changes of leader would disturb this test.
+  // Freeze the nodes' election priorities once fault injection ends. Otherwise, the leader would
+  // keep changing while we check that the cluster makes progress.
   const Duration end = ms(env_.params.duration_ms());
   const Duration elapsed = std::min(env_.queue.now().time_since_epoch(), end);
   const uint64_t bits = draw(env_.seed, static_cast<uint64_t>(Stream::kPriority), number(),
@@ -348,8 +347,7 @@ std::string TallyHost::proposals_text(const std::string& causes) const {
     add_to_list(text, "; ", fmt::format("proposes entry {}", accepted.index.value()));
     std::string untold;
     for (const std::string& what : command_texts(log.at(accepted.index), env_.workload)) {
-      // Avoid printing the same command twice on one line of the trace. `causes` is the text at the
-      // start of the line, and may already mention this command.
+      // To keep the trace short, list only the commands that have not been mentioned yet.
       if (causes.find(what) == std::string::npos) add_to_list(untold, ", ", what);
     }
     if (!untold.empty()) text += ": " + untold;

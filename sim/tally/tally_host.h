@@ -26,8 +26,8 @@ NodeStatus status_of(const Node& node);
 
 class TallyHost final : public Host, private tally::Network {
  public:
-  // Creates a simulated computer that runs one Tally node. The optional `local_reads` simulates
-  // clients that read from within the node's own process, as the Redis front end does.
+  // Creates a simulated computer that runs one Tally node. Pass `local_reads` to also run a
+  // read-only client on this computer; it may be null.
   TallyHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
             LocalReads* local_reads = nullptr);
 

@@ -244,9 +244,8 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
   nodes_[host.number()] = std::move(fresh);
 }
 
-// Returns what we have recorded about `member`. A node id alone is not enough to find this record.
-// For example, if node 3 loses its disk, a new node 3 starts with an empty one. If `member` still
-// describes the old node 3, this function returns the old node's record.
+// Returns what we know about `member`, looking it up by both node id and data directory. Node ids
+// alone are not unique, because they are reused after a disk is lost.
 const TallyOracles::Watched& TallyOracles::watched_as(const Member& member) const {
   const Watched& newest = nodes_[member.id.value() - 1];
   for (const Watched& earlier : newest.earlier) {
@@ -270,17 +269,16 @@ void TallyOracles::undamaged(const TallyHost& host, const std::string& message) 
           fmt::format("{}: {}", name_of(host), message));
 }
 
-// Called when disk damage has erased a node's votes. Suppose that the node voted for itself in term
-// 9, while all other nodes are still in term 8. That vote has had no effect, so voting again in
-// term 9 is harmless. This function deletes such votes from our records, so that we report no
-// violation.
+// We report a bug if a node votes twice in one term. But a node may vote for itself, and lose that
+// vote to disk damage before anyone else hears of the election. Such a vote does not matter, so
+// this function deletes our record of it.
 void TallyOracles::forget_candidacy(const TallyHost& host, Watched& watched) {
   Term reached;
   for (const Watched& other : nodes_) {
     if (&other != &watched) reached = std::max(reached, other.media.hard_state.term);
   }
-  // No other node has got past term `reached`. So this node's votes for itself in later terms had
-  // no effect, and can safely be forgotten.
+  // Erase the votes that this node gave itself in elections that no other node took part in. Those
+  // votes cannot have elected anyone.
   std::erase_if(watched.votes,
                 [&](const auto& vote) { return vote.first > reached && vote.second == host.id(); });
 }
@@ -407,8 +405,8 @@ void TallyOracles::check_vote_shown(const TallyHost& host, Watched& watched, Ter
 // Called when the leader asks the node `to` to take over. Checks that the leader's whole log is
 // durable on that node.
 void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
-  // Skip this check if the leader has been removed from the group. Such a leader must step down as
-  // soon as its removal is committed, so it cannot wait for its successor to catch up.
+  // A leader normally waits for `to` to catch up before handing over. A leader that is leaving the
+  // group cannot wait, so we exempt it.
   const Members& members = host.node().raft().members();
   const Member* member = members.find(to);
   if (!members.is_voter(host.id()) || member == nullptr) return;
@@ -422,8 +420,8 @@ void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
   if (log.last_index() <= chosen.snapshot_index) return;
   const uint64_t end = log.last_index().value();
   if (terms.size() >= end && (end == 0 || terms[end - 1] == log.last_term())) return;
-  // The leader has chosen a successor that lacks entries. The successor could lose the election, or
-  // win it and overwrite uncommitted entries that clients are waiting for.
+  // The node that should take over is missing log entries. Report this, because the handover could
+  // fail or lose writes that clients are still waiting for.
   violate("leadership", "a leader hands over to a node that lacks entries",
           fmt::format("{} asks n{} to take over; its log ends at {}, the media of n{} at {}",
                       name_of(host), to.value(), end, to.value(), terms.size()));
@@ -437,9 +435,8 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
   if (match == 0) return;
   const std::optional<SnapshotId>& snapshot = host.node().raft().snapshot();
   if (snapshot && reply.match_index <= snapshot->last.index) {
-    // The acknowledged entries are in a snapshot, so check that a snapshot with these entries is
-    // durable. Any such snapshot will do, because the node may have switched to a newer one since
-    // it created the reply.
+    // The acknowledged entries are in a snapshot, so check that the disk has a snapshot file that
+    // includes them. A newer snapshot is fine too.
     const bool is_covered = host.disk().has_media_file(
         [&](const std::string& name) { return snapshot_index(name) >= reply.match_index; });
     if (is_covered) return;
@@ -669,9 +666,8 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
 
 // Checks that a quorum has voted for this new leader.
 void TallyOracles::check_elected(const TallyHost& host, const Watched& watched) {
-  // Skip this check if the members have never changed and no node has lost its disk. In that case,
-  // two leaders can win the same term only if some node votes twice, and check_vote_shown() already
-  // detects that.
+  // Return early if the group still has its original members and disks. In that simple case, it is
+  // enough that no node votes twice, which we check elsewhere.
   const bool is_first_group = std::all_of(nodes_.begin(), nodes_.end(),
                                           [](const Watched& each) { return each.earlier.empty(); });
   if (watched.members_at.size() == 1 && is_first_group) return;

@@ -92,9 +92,8 @@ class TallyOracles final : public Oracles {
   void on_gone(const TallyHost& host, NodeId gone) { needless_elections_.on_gone(host, gone); }
   // Call this before a message from the host's node is sent.
   void on_send(const TallyHost& host, const Envelope& envelope);
-  // Call this when a write to the host's disk has become durable. Report the writes in their
-  // original order. This class decodes the written `bytes` to learn which log entries, terms and
-  // votes are durable.
+  // Tells this class that `bytes` have been synced to the host's disk, so that it knows what the
+  // node has stored. Calls must be in the order of the writes.
   void on_media(uint32_t host, std::string_view bytes);
   // Call this each time that the host's node has handled an event, such as a message or a timer.
   void after_step(const TallyHost& host);

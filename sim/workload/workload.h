@@ -95,11 +95,8 @@ class Workload {
 
   // Tells the workload that `entry` has just been committed. Called once per entry, in log order.
   virtual void on_commit(const Entry& entry) { static_cast<void>(entry); }
-  // Records how an operation has ended. Called once for each operation that was sent, at the latest
-  // when the run ends.
-  //
-  // Returns the status for the run's statistics: normally `ending.status`, but for example
-  // kRejected if the reply shows that an increment was refused.
+  // Records an operation's result, and returns its final status for the run's statistics. Called
+  // exactly once for each sent operation, even for an unfinished one.
   virtual Operation::Status record(const OperationId& id, const ClientOperation& operation,
                                    Ending ending) = 0;
   // Called once, after the run. Checks the answers to all recorded operations, and reports wrong
@@ -119,9 +116,8 @@ class Workload {
   virtual std::string command_text(std::string_view command) const = 0;
   virtual std::string query_text(std::string_view query) const = 0;
   virtual std::string reply_text(std::string_view reply) const = 0;
-  // Adds the clients' operations to `story`, so that they appear in the picture that `tallysim
-  // report` makes of the run. There is no need to override this if judge() already stores the
-  // operations in `result.history`.
+  // If your clients' requests are missing from the picture that `tallysim report` draws, override
+  // this function and add them to `story`.
   virtual void add_requests_to(Story& story) const { static_cast<void>(story); }
 };
 

@@ -65,11 +65,11 @@ class Cluster {
   virtual void start_local_reads() {}
   // Stops these clients when the simulator stops injecting faults.
   virtual void stop_local_reads() {}
-  // Call this at the end of the run. It passes the results of all local reads (reads by a client
-  // inside a node's process) to the code that checks whether clients got correct answers.
+  // Call this at the end of the run. It reports the results of all local (in-process) reads to the
+  // checker, which verifies them.
   virtual void finish_local_reads() {}
-  // A client can run in the same process as a node. This function begins the next read of such a
-  // client on `host`. Returns the request for the node, or nullopt if there is nothing to read.
+  // Creates a read request from a client on `host` to the node in the same process. Returns nullopt
+  // if local reads are turned off.
   virtual std::optional<Envelope> begin_local_read(const Host& /*host*/) { return std::nullopt; }
 };
 

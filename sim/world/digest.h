@@ -42,10 +42,11 @@ class Digest {
   // Call this after all of an event's data has been hashed. `event` is 1 for the first event, 2 for
   // the second, and so on.
   void end_event(uint64_t event) {
-    // Hash `state_` once more (draw() is a hash function), so that all its 64 bits affect the 16
-    // bits that we save below.
+    // Mix the bits well, because below we truncate the hash to 16 bits, and these should depend on
+    // all of `state_`.
     value_ = draw(state_, event);
-    // Save samples of the hash, which show where two runs begin to differ.
+    // Save the hash as the run goes on. When two runs differ, the first saved hash that does not
+    // match shows where they diverged.
     if (event % kCheckpointInterval == 0) checkpoints_.push_back(value_);
     if (marks_.size() < kMarkCountMax) marks_.push_back(static_cast<uint16_t>(value_));
   }

@@ -412,8 +412,7 @@ bool FaultRunner::transfer(const Fault& fault, const Host& to) {
   const Host* leads = leader_of(env_.hosts);
   if (leads == nullptr || leads->state() != Host::State::kUp) return false;
   NodeId successor = to.id();
-  // The fault may leave the choice of the next leader to the current leader. In that case, ignore
-  // the successor that the caller passed in.
+  // The fault does not always name the next leader. If it names none, the current leader picks one.
   if (lets_leader_choose(fault)) {
     // If the simulated system cannot choose a successor itself, take the node with the next number.
     const Host& next = *env_.hosts[(leads->number() + 1) % env_.hosts.size()];
@@ -501,8 +500,8 @@ bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   // - The fault has an ordinal, as in "crash at the third sync". The node then restarts at once.
   // - The fault only disturbs messages, so it never stops a node.
   const bool ends_by_itself = fault.has_ordinal() || fault.kind() == MESSAGES;
-  // A fault can keep a node down in two ways. Either it stops the node as soon as it begins, or it
-  // stops the node later, at a disk call such as a sync. `hit` says that this call has happened.
+  // Some faults take the node down immediately. Others, such as "crash at the next sync", take it
+  // down only once they have been triggered (`hit`).
   const bool down = takes_down(fault) || (ongoing_[position].hit && !ends_by_itself);
   return down && acts_on(position, number);
 }

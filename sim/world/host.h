@@ -111,11 +111,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Stores a copy of the disk's current content. The simulated fault OLD_COPY later replaces the
   // content of the disk with this copy, as if somebody had restored an old backup.
   void copy_disk() { copy_ = disk_.copy(); }
-  // Returns true if the disk was damaged and the node has not recovered yet. A node has recovered
-  // when all of these hold:
-  // - It has restarted and finished any repair of its log.
-  // - If a write was lost, the log is back to its old length.
-  // - If the disk was replaced, the node is a voter again.
+  // Returns true if this host's disk was damaged, and its node has not yet restarted and fully
+  // recovered (log restored, able to vote again).
   bool is_damaged() const { return damage_shows_at_ != 0; }
   // Returns true if this host's disk was replaced by an empty one, and its node is still waiting to
   // become a voter. Until then, the node does not count towards a quorum.

@@ -164,8 +164,8 @@ void LivenessPhase::next_goal() {
   }
 }
 
-// Makes a client send one increment to the nodes that the simulator has restarted or reconnected
-// after the faults. This checks that they can commit again.
+// The faults are over, so the nodes should be able to commit again. To test this, a client asks
+// them to increment a counter.
 void LivenessPhase::ask_for_increment() {
   std::vector<NodeId> nodes;
   for (const uint32_t number : healed_) nodes.push_back(env_.hosts[number]->id());
@@ -176,9 +176,8 @@ void LivenessPhase::ask_for_increment() {
 }
 
 void LivenessPhase::see_note(const Host& host, const Note& note) {
-  // After the faults have ended, the simulator checks that the leader stays in office. But a
-  // leadership transfer that a fault started may still be under way. If its message arrives within
-  // one election timeout of the end of the faults, tolerate one change of leader.
+  // The simulator may have requested this leadership transfer just before it stopped injecting
+  // faults. Remember that, so that we do not report the leader change as a bug.
   if (note.kind == NoteKind::transfer_received && env_.queue.now() < begun_at_ + timeout_max()) {
     is_old_transfer_ = true;
   }
@@ -196,9 +195,8 @@ uint64_t LivenessPhase::work_done() const {
     done += pieces_[number];
     if (!env_.hosts[number]->has_node()) continue;
     const NodeStatus node = env_.hosts[number]->status();
-    // Count only the entries that existed when we began to wait for progress (up to `work_end_`).
-    // Clients' retries keep adding new entries, which would make even a stuck cluster seem to make
-    // progress.
+    // Do not count newly added entries as progress. Clients keep retrying, so the logs grow even
+    // when the cluster is stuck.
     done += std::min(node.durable_index, work_end_).value() +
             std::min(node.commit_index, work_end_).value() +
             std::min(node.applied_index, work_end_).value();
@@ -345,8 +343,8 @@ void LivenessPhase::on_deadline() {
     // A voter with a higher priority should take over as leader. That can take a while, so do not
     // fail the run until the time limit has passed.
     if (env_.queue.now() < *equal_since_ + timeout_max() * kPriorityTimeouts) {
-      // If the leader has stayed, keep watching it (kStay). If it has changed, wait for all nodes
-      // to catch up with the new leader (kEqual).
+      // Same leader as before: go on checking that it stays in office (kStay). New leader: go back
+      // to waiting until all nodes have equal logs (kEqual).
       return set_goal(has_stayed ? Goal::kStay : Goal::kEqual);
     }
     env_.oracles.violate(

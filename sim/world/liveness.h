@@ -76,9 +76,8 @@ class LivenessPhase {
   // been elected, for example because too many nodes were damaged. The run does not fail in this
   // case.
   bool is_excused() const { return excused_; }
-  // Returns the host that has applied the most log entries, among the hosts that were brought back
-  // after the faults. The others may lag behind, so the clients' answers are checked against this
-  // host's final state.
+  // Returns the running host that has applied the most log entries. Its state is the newest, so we
+  // check the clients' answers against it.
   const Host& most_applied() const;
 
  private:
@@ -123,9 +122,8 @@ class LivenessPhase {
   // growing. The simulator therefore measures progress only on the entries that already existed
   // when it began to wait. This is the index of the last of these entries.
   LogIndex work_end_;
-  // The highest value that work_done() has returned during the current wait. That function counts
-  // stored, committed and applied entries, and received snapshot pieces. So a higher value means
-  // that the nodes have made progress.
+  // The highest result of work_done() so far. We compare each new result with it, to see whether
+  // the nodes are still making progress.
   uint64_t work_done_ = 0;
   // For each host, the highest-numbered snapshot piece that it has received. Receiving further
   // pieces counts as progress, so that a long snapshot transfer does not fail the run.
@@ -135,9 +133,8 @@ class LivenessPhase {
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // The time at which all participating nodes first had the same log and state, or nullopt until
-  // then. From this time on, the leader has a limited time to hand leadership to any voter with a
-  // higher priority.
+  // The time when all nodes had caught up, or nullopt if they have not yet. The preferred leader
+  // (highest priority) must take office within a fixed time after this.
   std::optional<VirtualTime> equal_since_;
 };
 

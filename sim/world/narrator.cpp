@@ -230,17 +230,16 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   }
   const auto* response = std::get_if<ClientResponse>(&packet.message);
   if (response == nullptr || response->outcome != Outcome::kOk) return;
-  // Do not print the response yet. Add it to the sending node's pending trace line, which is
-  // printed when the node has finished running.
+  // Save the response for now. Once the node has finished running, we print everything that it did
+  // on a single line.
   Pending& node = pending(packet.from.value() - 1);
   const std::string request = request_of(packet);
   std::string text = fmt::format("answers {}: {}", to, value_in(*response, workload_));
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
-  // Record whether the node has answered a read from its own data, rather than passing on the
-  // leader's answer. It has passed the answer on if its inputs (`causes`) include an answer to the
-  // same request.
+  // Remember if the node answered a read ("get") itself. It does not count if the node only
+  // forwarded the leader's answer.
   node.read |=
       request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
 }

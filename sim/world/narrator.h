@@ -114,8 +114,8 @@ class Narrator {
     // True if this trace line reports a message that the network dropped at random. Messages that
     // are lost because of a cut link do not count.
     bool noise = false;
-    // True if the node has just answered a client's read from its own data, rather than passing on
-    // the leader's answer. The trace line then ends with "from its state after entry N".
+    // True if the node has answered a client's read from its own data. False if it only forwarded
+    // the leader's answer.
     bool read = false;
   };
 

@@ -253,8 +253,9 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
     const bool is_harmless = lane.operation.has_add() && lane.operation.add() == 0;
     const Duration lifetime =
         is_harmless ? ms(params_.workload().attempt_timeout_ms()) : kKeyLifetimeMax;
-    // Give each odd-numbered client a fake IP address, to test the nodes' limit on idempotency keys
-    // per address. The other clients get the address 0, which is exempt from the limit.
+    // A node accepts only so many idempotency keys from one origin (an IP address). We want to test
+    // clients with and without this limit. So odd-numbered clients get their own origin, and the
+    // others get 0, which has no limit.
     const uint32_t number = client_of_lane(lane.id.lane);
     lane.key = {{key, draw(key, 0)}, lifetime, Origin(number % 2 == 1 ? number : 0)};
     execute.identity = lane.key;
@@ -372,8 +373,8 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // A rejection also proves that the cluster can commit, because a valid request is committed to
-  // the log before it is accepted or rejected.
+  // We only want to know whether the cluster can commit. A command that is rejected, say for
+  // overflowing a counter, was still committed to the log. So kRejected is as good as kOk.
   const bool decided = response.outcome == Outcome::kOk || response.outcome == Outcome::kRejected;
   if (prober && decided) probe_done_ = true;
   // Copy the session id first, because on_response() clears it if the session has expired.
@@ -394,9 +395,8 @@ void SimClients::check_expired(SimClient& client, const SessionId& own_session, 
   // If the client has lost its session without asking to close it, verify that the session has
   // really expired.
   if (!left && client.client->session() != own_session) oracles_.on_expired(own_session, index);
-  // A simulated client can have two sessions: its normal one, which was checked above, and an extra
-  // one for testing client restarts. Now do the same check for the extra session: if a node said
-  // that it has expired, it must really have expired.
+  // If a node has failed an operation with "session expired", verify that the operation's session
+  // has really expired.
   for (const Client::Done& done : client.client->dones()) {
     if (done.reason != Reason::kExpired) continue;
     const SessionId& session = client.lanes[done.operation_id].numbered.session;

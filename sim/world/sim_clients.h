@@ -116,10 +116,8 @@ class SimClients {
     // The command's session and sequence number, saved so that the client can safely retry after a
     // restart. The sequence number is 0 until the command is sent.
     Client::Execute::Numbered numbered;
-    // Suppose the client sends a command at 10 ms, and at 50 ms starts over: it resends the command
-    // or asks whether it was executed. The operation must be recorded as starting at 10 ms, because
-    // the first request may have been executed. This field keeps that earlier time. It is empty if
-    // the client does not start over.
+    // If an operation needs a second request, such as a retry, this field remembers when the first
+    // was sent. The operation may have taken effect any time since then.
     std::optional<Time> sent_before;
     // The operations that this simulated client thread must execute, in order. Empty if the run
     // chooses its operations at random.
@@ -138,16 +136,15 @@ class SimClients {
   struct SimClient {
     std::optional<Client> client;
     std::vector<Lane> lanes;
-    // The newest request that the client has sent in its own session. It is kept so that the client
-    // can make a deliberate mistake: send a different command with the same sequence number
-    // (ClientOperation::REUSED).
+    // The client's newest request. The simulator sometimes reuses its sequence number for a
+    // different command, to test that the nodes reject this.
     ExecuteRequest newest;
     // To test the nodes, the client sometimes breaks the rules and sends a new command with its
     // previous sequence number (ClientOperation::REUSED). It does this at most once per sequence
     // number. This flag is true if it has already done so for the latest number.
     bool newest_reused = false;
-    // The session for testing client restarts: the client sends a command in it, restarts, and
-    // retries in the same session. Session number 0 means "not open".
+    // This session survives a restart of the client. It is used to test retries after a restart.
+    // Session number 0 means "not open".
     SessionId kept_session;
     // The sequence number for the next request in `kept_session`. Like the session, this number
     // survives a restart of the client.

@@ -219,8 +219,8 @@ bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskSta
   if (frozen_) return false;
   host_.disk_point(is_sync(call) ? DiskPoint::kBeforeSync : DiskPoint::kBeforeWrite, name);
   if (frozen_) return false;
-  // Identify the call by its file (`key`) and a running number (`ordinal`), so that a test can make
-  // one specific call fail. Calls without a file use the directory's counter.
+  // Count the disk calls on each file (and on the directory), so that a test can choose exactly
+  // which call fails.
   const uint64_t key = slot == kNone ? 0 : files_[slot].key;
   const uint64_t ordinal = slot == kNone ? directory_ordinal_++ : files_[slot].ordinal++;
   // Give the simulator a chance to inject an error into this disk call.

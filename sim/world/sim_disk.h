@@ -139,10 +139,8 @@ class SimDiskHost {
   // - `key`: the number of the sector if the choice is about one, and otherwise 0.
   virtual uint64_t disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect,
                              uint64_t key) = 0;
-  // Called just before and just after each write or sync, so that the host can simulate a crash at
-  // that moment by calling SimDisk::freeze().
-  // `file` names the affected file. It is empty for a directory sync, and in the call that follows
-  // a create, rename or remove.
+  // Called just before and after each write or sync. The host can simulate a crash here by calling
+  // SimDisk::freeze(). `file` may be empty for directory operations.
   virtual void disk_point(DiskPoint point, std::string_view file) = 0;
   // Called after a successful sync, once for each write that the sync has made durable, in the
   // order of the writes. It is not called for unsynced writes that happen to survive a crash. Use
@@ -290,7 +288,7 @@ class SimDisk final : public Disk {
     uint64_t offset = 0;
     // How many bytes of the file this write or truncation changes, starting at `offset`.
     uint64_t bytes = 0;
-    // The offset in File::dirty_data at which the data of this change begins.
+    // The data itself is stored in File::dirty_data, starting at this offset.
     uint64_t data = 0;
     // The size of the file after the write or truncation.
     uint64_t size_after = 0;
@@ -359,8 +357,8 @@ class SimDisk final : public Disk {
     // of free entries.
     uint32_t next = kNone;
     DiskToken token = 0;
-    // The serial number of this call, counted separately for each file and for the directory. It is
-    // used as a seed for the call's random latency.
+    // This is 0 for the first call on a file (or directory), 1 for the second, and so on. It seeds
+    // the random choice of how long the call takes.
     uint64_t ordinal = 0;
     // For a read: the buffer for the result, and the range to read.
     std::string* out = nullptr;
@@ -460,8 +458,8 @@ class SimDisk final : public Disk {
   // Scratch space for simulating a crash or a failed sync, kept as a member to avoid allocations.
   // Each pair holds a sector number and the index of an unsynced write that changed this sector.
   std::vector<std::pair<uint64_t, uint32_t>> touched_;
-  // reached_[i] is how many sectors of a file's i-th unsynced write reached the disk despite a
-  // crash or sync error. Kept as a member to avoid allocations.
+  // Scratch space for simulating a crash or a failed sync. reached_[i] is how many sectors of the
+  // i-th unsynced write reached the disk.
   std::vector<uint32_t> reached_;
   DiskLosses losses_;
 };

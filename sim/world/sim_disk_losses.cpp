@@ -109,8 +109,8 @@ void SimDisk::count_losses(const File& file, size_t count) {
   }
 }
 
-// Makes one sector of the unsynced write `dirty` durable. (A truncation is treated as a write of
-// zeros.)
+// A write can span several sectors, and a crash may keep only some of them. This function makes one
+// of these sectors durable.
 void SimDisk::apply_sector(File& file, const Dirty& dirty, uint64_t sector) {
   const std::string_view data(file.dirty_data.data() + dirty.data, dirty.bytes);
   const uint64_t begin = sector * kSectorBytes;
@@ -130,8 +130,8 @@ SimDisk::Spot SimDisk::spot(uint64_t place, std::string_view prefix) const {
   for (const Name& entry : media_names_) {
     if (entry.name.substr(0, prefix.size()) != prefix) continue;
     candidates.emplace_back(entry.name, entry.file);
-    // Count only the bytes before the file's newest write. We never damage that write, because a
-    // node would mistake the damage for an interrupted write.
+    // Only bytes before the newest write are candidates for corruption. A node would silently drop
+    // a corrupted newest write, assuming that a crash had interrupted it.
     total += std::min<uint64_t>(files_[entry.file].newest_offset, files_[entry.file].media.size());
   }
   if (total == 0) return {};
@@ -166,8 +166,9 @@ std::string SimDisk::misdirect(uint64_t place, std::string_view prefix) {
   // Returns the start and the length of the range to damage: the sector that contains `offset`.
   const auto sector = [](const File& file, uint64_t offset) {
     const uint64_t begin = offset / kSectorBytes * kSectorBytes;
-    // The range to damage must end before the file's newest write. A node could not detect damage
-    // in that write, because it would look like a write interrupted by a crash.
+    // If the newest write were damaged, the node would assume that a crash had interrupted it, and
+    // silently drop it. Even a correct node would then lose data. So damage only bytes before
+    // `newest_offset`.
     const uint64_t most = std::min<uint64_t>(file.newest_offset, file.media.size());
     return std::pair(begin, std::min(begin + kSectorBytes, most) - begin);
   };
@@ -253,9 +254,8 @@ void SimDisk::crash() {
     if (file.used) settle(file, file.ordinal);
   }
   if (!name_changes_.empty()) {
-    // Choose at random how many unsynced directory changes survive the crash. disk_draw() always
-    // returns the same number for the same arguments. So pass it the counter `names_ordinal_`,
-    // which is increased below, to get a new number next time.
+    // Choose at random how many of the unsynced file creations, renames and removals survive the
+    // crash.
     const uint64_t bits =
         host_.disk_draw(0, names_ordinal_, static_cast<uint64_t>(DiskAspect::kCrashNames), 0);
     const uint64_t survivors = scale(bits, name_changes_.size() + 1);
@@ -305,9 +305,8 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // Faults may damage only the bytes below `newest_offset`, because a node would mistake damage in
-  // the newest write for an interrupted write. After this erasure, we no longer know where the
-  // newest write starts. So use 0, which protects the whole file until the next write.
+  // The simulator may corrupt only the bytes before `newest_offset`. After zeroing part of the
+  // file, we no longer know the right value. 0 is safe, because it allows no corruption at all.
   files_[slot].newest_offset = 0;
 }
 

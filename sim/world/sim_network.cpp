@@ -106,8 +106,8 @@ void SimNetwork::record(NetworkAspect effect) {
 }
 
 bool SimNetwork::is_forced(NetworkAspect aspect) const {
-  // kCodec (encode the message) has no bit of its own. It shares the bit of kCorrupt, because a
-  // message must be encoded before it can be corrupted.
+  // We must encode the message (kCodec) if we must corrupt it (kCorrupt), because corruption
+  // changes the encoded bytes.
   if (aspect == NetworkAspect::kCodec) aspect = NetworkAspect::kCorrupt;
   return (forced_mask_ >> static_cast<int>(aspect) & 1) != 0;
 }
@@ -138,9 +138,10 @@ void SimNetwork::begin_send(uint32_t link_number, const Packet& packet) {
   way.sent_at_us = now_us;
   way.sent_types.push_back(type);
   const auto ordinal = std::count(way.sent_types.begin(), way.sent_types.end(), type);
-  // Identify the message, so that its loss or delay can be recorded later.
+  // Save the details of the message that we are sending, so that we can log them if it gets lost or
+  // delayed.
   sending_ = {link_number, now_us, type, static_cast<uint64_t>(ordinal), {}};
-  // Collect the effects, such as a loss or a delay, that force() has requested for this message.
+  // Find out whether a test has forced this message to be lost, delayed, duplicated or corrupted.
   forced_mask_ = 0;
   for (size_t i = 0; i < way.forced.size() && way.forced[i].at_us <= now_us;) {
     Forced& forced = way.forced[i];

@@ -200,9 +200,8 @@ class SimNetwork {
   // How many messages the network has corrupted on purpose, to test whether the receivers notice
   // it.
   uint64_t corrupted_count() const { return corrupted_count_; }
-  // Returns a record of each message that the network has lost, delayed, duplicated or corrupted,
-  // at random or because of force(). The list leaves out the effects of overloaded links, and of
-  // planned faults such as partitions.
+  // Returns the messages that the network has randomly lost, delayed, duplicated or corrupted.
+  // Losses caused by partitions or overload are not included.
   const std::vector<Noise>& noise() const { return noise_; }
   // Turns a record such as "this heartbeat was lost" into the instruction "lose this heartbeat",
   // for replaying the run.
@@ -312,8 +311,8 @@ class SimNetwork {
   // The link, time and type of the message that is being sent. They are needed to record a loss or
   // a delay of this message.
   Noise sending_;
-  // A bit mask that forces the network to lose, delay, duplicate or corrupt the message that is
-  // being sent. 0 if nothing is forced.
+  // A test can force the network to lose, delay, duplicate or corrupt a message. This mask has a
+  // bit set for each fault that is forced on the current message.
   uint32_t forced_mask_ = 0;
   std::vector<Strike> strikes_;
   std::vector<Struck> struck_;

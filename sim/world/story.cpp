@@ -115,8 +115,8 @@ void Story::see_host(const Host& host) {
   node_states_.push_back(now);
 }
 
-// Records a new description of one part of a host's state, such as its open sessions. Does nothing
-// if `text` is the same as last time. The host, the event and the time are taken from `state`.
+// `text` describes something about a host, such as its open sessions. This function records the
+// text, but only if it has changed since last time.
 void Story::see_detail(const NodeState& state, Topic topic, std::string text) {
   const auto number = static_cast<size_t>(topic);
   std::string& latest = latest_details_[state.host][number];

@@ -124,8 +124,8 @@ class Story {
     std::string text;  // see Host::entry_text()
   };
 
-  // A client's request and its answer, as text. Used for all state machines except the one for
-  // counters, whose requests are recorded in RunResult::history instead.
+  // A client's request and its answer, as text. This struct is used only if the cluster stores
+  // something other than counters. For counters, see RunResult::history.
   struct Request {
     uint64_t lane = 0;  // one of the client's concurrent sequences of operations
     bool is_read = false;

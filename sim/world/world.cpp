@@ -295,9 +295,8 @@ void World::after_step(Host& host) {
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;
-  // Some runs have a "calm" period without faults, to make sure that the clients get some answers.
-  // Only these runs are extended if the answers are still missing, which can happen because
-  // messages are lost at random even in that period.
+  // A "calm" period has no faults except random message loss. If a run has such a period, we expect
+  // its clients to get some answers.
   const bool has_calm = params.faults().calm_start_ms() > 0 || params.faults().calm_end_ms() > 0;
   const bool has_random_clients = spec_.operations.empty() && params.workload().clients() > 0;
   const bool has_answers = clients_.counts().ok + clients_.counts().rejected > 1;

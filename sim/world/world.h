@@ -68,8 +68,8 @@ struct RunSpec {
 
   // The remaining fields only affect what is reported about the run, and not what happens in it.
 
-  // Some random runs are variations of a file in scenarios/, and begin with the faults from that
-  // file. This is the name of the scenario. Empty for all other runs.
+  // The name of the scenario on which this run is based, or empty if there is none. Scenarios are
+  // the files in scenarios/.
   std::string begins_like;
   // If true, the run records which event led to which other event, and World::story() returns this
   // record after the run.
@@ -110,8 +110,8 @@ struct RunResult {
   // The value of the run's hash (`digest`) after every 64th event (Digest::kCheckpointInterval).
   // Comparing these values shows roughly where two runs begin to differ.
   std::vector<uint64_t> checkpoints;
-  // The low 16 bits of `digest` after each event, and once more after the nodes' final state.
-  // Comparing these values shows exactly where two runs begin to differ.
+  // One 16-bit checksum per event, plus a final one. If two runs differ, the first mismatch shows
+  // at which event they diverged.
   std::vector<uint16_t> marks;
   uint64_t event_count = 0;
   Duration sim_time{0};

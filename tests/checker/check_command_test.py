@@ -155,8 +155,9 @@ class Verdicts(unittest.TestCase):
         for counter_number in range(20 if os.environ.get("TALLY_SANITIZE") else 60):
             for exit_code, history in histories.items():
                 operations = both_signs if counter_number % 2 else AMBIGUOUS
-                # In the history that must fail with exit code 1, give many counters wrong answers.
-                # The checker's report must not depend on the number of threads. (17 is arbitrary.)
+                # The checker examines counters in parallel. If many counters have errors, its
+                # report could depend on which thread is fastest. To test that it does not, add
+                # errors to many counters.
                 if exit_code == 1 and counter_number >= 17:
                     operations = STALE if counter_number % 3 else both_signs[:3]
                 if exit_code == 4 and counter_number % 5 == 3:
@@ -205,8 +206,8 @@ class Verdicts(unittest.TestCase):
     def test_every_unknown_says_why(self):
         # Build a history that is hard enough to make the checker give up.
         chain = [unknown(10 * i + k, 1, 0, 2 ** k, upper=10**9) for i in range(9) for k in range(9)]
-        # Add increments that were rejected for exceeding the upper bound. To explain each
-        # rejection, the checker must search for unanswered increments that raised the counter.
+        # Make the history harder to check by adding 30 rejected increments. The checker needs a
+        # search to decide whether each rejection was correct.
         for j in range(30):
             chain += [operation(1000 + j, 1, 5, 10 + 2 * j, delta=10**9 - 400 - 37 * j, upper=10**9,
                                 status="rejected", reason="bounds"),
@@ -327,11 +328,8 @@ class Refusals(unittest.TestCase):
         self.refused(bad_name, ":1: unknown field `x?[31m`")
 
     def test_the_first_of_several_is_named(self):
-        # The arguments of add() begin with the client, the sequence number, the start time and the
-        # end time. Three input lines are invalid:
-        # - Line 2: client 9 reuses sequence number 1.
-        # - Line 4: client 8 starts an operation before its previous one has ended.
-        # - Line 6: client 1 reuses sequence number 1.
+        # Each of the three clients makes one mistake. Clients 9 and 1 use a sequence number twice,
+        # and client 8 runs two operations at once.
         lines = [add(9, 1, 0, 1, 1, 1), add(9, 1, 2, 3, 1, 2), add(8, 1, 0, 9, 1, 3),
                  add(8, 2, 5, 9, 1, 4), add(1, 1, 0, 1, 1, 5), add(1, 1, 2, 3, 1, 6)]
         # The input has several invalid lines. The error must name the earliest one (line 2), even

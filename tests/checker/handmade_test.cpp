@@ -221,9 +221,8 @@ TEST(CheckerHandMade, MemoryRunsOutWithAReason) {
   }
 }
 
-// 200 increments were rejected for exceeding the counter's upper bound. That is correct only if
-// some unanswered increments had raised the counter. The checker must search for those once, and
-// not again for each rejection.
+// The checker must stay fast on a history with 1200 increments that timed out and 200 that were
+// rejected. It must not repeat its search for every rejected increment.
 TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   History history;
   // These increments got no answer, so any of them may have raised the counter.

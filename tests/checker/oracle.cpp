@@ -83,11 +83,11 @@ struct Shape {
   std::vector<int64_t> deltas;
   int64_t ambiguous_percent = 0;
   int64_t get_percent = 0;
-  // How the generated increments limit the counter's value:
-  // - 0: They do not.
-  // - 1: They share a maximum (a minimum if the deltas are negative).
-  // - 2: They share a minimum and a maximum.
-  // - 3: Each chooses its own limits.
+  // Selects how the counter is bounded in the generated history:
+  // - 0: not at all.
+  // - 1: on one side.
+  // - 2: on both sides.
+  // - 3: differently for each increment.
   int64_t bounds = 0;
   int64_t lower = kMin;
   int64_t upper = kMax;

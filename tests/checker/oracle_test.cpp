@@ -39,8 +39,8 @@ TestCase with_only_culprits(const TestCase& small, const std::vector<size_t>& cu
   for (size_t i = 0; i < small.history.size(); ++i) {
     Operation op = small.history[i];
     if (std::find(culprits.begin(), culprits.end(), i) == culprits.end()) {
-      // Remove the operation if it cannot have changed the counter. Otherwise, keep it with an
-      // unknown outcome.
+      // Erase this operation's result. An increment that may have changed the counter must stay in
+      // the history, as "unknown". Any other operation can be dropped.
       const bool effective =
           op.status == Operation::Status::kOk && op.kind == Operation::Kind::kAdd;
       if (!effective && op.status != Operation::Status::kUnknown) continue;

@@ -281,8 +281,8 @@ TEST(CheckerLongHistories, ManyOrdersToForget) {
     op.return_ns = 10 * i + random.between(0, 80);
     history.push_back(op);
   }
-  // The operations can be ordered in so many ways that the search cannot remember all states that
-  // it has visited, even with the default memory limit.
+  // This history is correct, but large enough to overflow the checker's cache even with the default
+  // options. The checker must accept it anyway.
   CheckOptions options;
   EXPECT_EQ(check_history(history, options).verdict, Verdict::kOk);
   // Check again with only 6 MiB of memory. Now the search must even throw away some of the states

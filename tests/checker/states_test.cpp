@@ -6,8 +6,8 @@
 namespace tally::sim::checker {
 namespace {
 
-// Returns a history that offers the checker a useless detour: it can apply two unanswered
-// increments, +1 and -1, which cancel each other out.
+// Returns a small history that includes a +1 and a -1. Both timed out, so the checker does not know
+// whether they took effect.
 CounterOps ops_with_a_detour() {
   CounterOps ops;
   // An answered increment, which took the counter from 0 to 5.
@@ -54,8 +54,7 @@ class CheckerStates : public testing::Test {
   // The state in which the checker's search starts: the counter is 0, and no increment has been
   // applied.
   Layer direct_;
-  // A state of the checker's search in which the counter is 0 again, because an increment of +1 and
-  // one of -1 have both been applied.
+  // The checker's state after a detour: the counter went up by 1 and down by 1, so it is 0 again.
   Layer detour_;
   Layer next_;
 };
@@ -99,9 +98,8 @@ CounterOps ops_behind_three(int64_t last_invoke) {
   return ops;
 }
 
-// Runs the checker's search on a history in which three unanswered +1 increments must all take
-// effect by time 10. The third one starts at the time `last_invoke`. Returns the number of
-// solutions found.
+// Asks the checker: can three +1 increments bring the counter to 3 by time 10, if the last one
+// starts at time `last_invoke`? Returns 1 for yes and 0 for no.
 size_t several_lead_up(int64_t last_invoke) {
   const CounterOps ops = ops_behind_three(last_invoke);
   const CheckOptions options;
@@ -111,8 +109,8 @@ size_t several_lead_up(int64_t last_invoke) {
   Layer next;
   next.clear();
   space.make_start(start);
-  // The counter must get from 0 to 3, which takes three +1 increments. The argument `false` forbids
-  // the search to combine several increments, so it finds nothing.
+  // First, allow the search only one increment (several = false). It finds nothing, because a
+  // single +1 cannot take the counter from 0 to 3.
   space.expand_directed(start, 0, false, next);
   EXPECT_TRUE(next.states.empty());
   // With `true`, the search may combine all three.

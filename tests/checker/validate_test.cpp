@@ -51,8 +51,8 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   EXPECT_EQ(validate_history(history), "");
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) is open");
-  // Equal timestamps do not count as an overlap: operation 1 may end at time 0, the moment at which
-  // the client starts operation 0.
+  // A client may start an operation at the very moment at which its previous one ends (here, time
+  // 0). This does not count as an overlap.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");

@@ -371,9 +371,9 @@ def test_a_damaged_node_meets_a_replaced_leader():
         cluster.join(1)
         cluster.ctl("members", "replace", "1", f"1={cluster.address(1)}")
         cluster.ctl("transfer", "1")
-        # Node 5 restarts with a damaged log, which only the leader can repair. But the leader
-        # joined while node 5 was down, so node 5 does not recognise it. The other nodes must
-        # introduce the leader.
+        # Node 5 restarts with a damaged log, and needs the leader to repair it. But the leader
+        # joined the cluster while node 5 was down. So node 5 must first learn from its peers that
+        # the leader is a member.
         cluster.start(5)
         wait_for(lambda: "follows n1" in cluster.log(5).partition("damaged")[2],
                  "the damaged node 5 follows node 1")
@@ -381,9 +381,8 @@ def test_a_damaged_node_meets_a_replaced_leader():
 
 
 def test_a_change_that_needs_a_damaged_node_is_refused():
-    # This test needs a node that stays damaged. So delete node 4's log, including the record of its
-    # vote, while node 5 is down. A node that has forgotten its vote can be repaired only when all
-    # other voters are up.
+    # A node that has lost its whole log can be repaired only while all other voters are up. This
+    # test uses that rule to keep node 4 damaged: it stops node 5, and then deletes node 4's log.
     with Cluster(BIN, nodes=5, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.ctl("inc", "hits")
@@ -455,8 +454,9 @@ def test_a_removed_node_is_not_new_after_a_restart():
 
 
 def test_a_paused_node_meets_new_members():
-    # While node 3 is paused, node 4 joins the group and becomes the leader. Node 3 does not
-    # reconnect when it resumes, so it must learn about node 4 over its existing connections.
+    # A node normally hears about new members when it connects to its peers. But a node that was
+    # only paused keeps its old connections. This test checks that it still learns about a new
+    # member.
     with Cluster(BIN, nodes=4, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
@@ -739,8 +739,8 @@ def test_one_node_alone():
         cluster.wait_leader()
         for value in ("1\n", "2\n"):
             expect(cluster.ctl("inc", "hits").stdout == value, "one node is a quorum of one")
-            # Leave the node idle for a while. The next iteration of the loop then checks that a
-            # node without any peers still answers after such a pause.
+            # Sleep between the two increments, to test that a one-node cluster still works after
+            # being idle.
             time.sleep(2.5)
         cluster.stop(1)
         cluster.start(1)
@@ -896,8 +896,8 @@ def test_a_full_disk_frees_what_it_can():
         flags = (*FAST, "--config", config.name)
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
-            # Fill several log files for the node to delete later. Deleting only one would not help,
-            # because the file system reserves the first freed blocks for root.
+            # Write enough entries to fill several log files. Later, the node must recover from a
+            # full disk by deleting them, and one file would not free enough space.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
             # Do not fill the disk while the node is still preparing its next log file (wal-*.new).
             # On a full disk, the node would delete the unfinished file, and the disk would have
@@ -1104,9 +1104,8 @@ def test_the_file_node_and_the_log_are_of_one_directory():
             another.wait_equal()
             another.kill(node)
             shutil.copy(another.data(node) / "NODE", data / "NODE")
-        # Every data directory has a random id, stored both in the log and in the identity file,
-        # NODE. We have just replaced NODE with a file from another cluster, so its id no longer
-        # matches the log. Get the original id and the foreign one, to check the error message.
+        # The error message must show the ids of both data directories: the original one, and the
+        # one from which we copied a file. Read these ids.
         ids = [re.search(r"directory_id: (\d+)", file.read_text())[1]
                for file in (whole / "NODE", data / "NODE")]
         # Stop the peers, so that the node fails with the error that we want to test ("files of two
@@ -1313,8 +1312,8 @@ def test_the_log_says_that_a_follower_has_lost_entries():
             cluster.wait_equal()
             return f"n{node} lacks entry" in cluster.log(leader)
 
-        # The leader and the follower race to notice the lost entry. We want to see the leader's log
-        # message, so the leader must win at least once in 20 tries.
+        # Whether the leader notices the follower's data loss depends on timing. The test passes if
+        # it does so in at least one of 20 tries.
         expect(any(is_noticed_by_leader() for _ in range(20)), cluster.log(leader))
 
 
@@ -1561,9 +1560,8 @@ def test_a_read_without_a_majority_fails_fast():
 
 def test_dev_cluster():
     """Tests the commands of `./dev cluster` in the way in which README.md describes them."""
-    # Choose `base` so that all of the cluster's ports are above 61,000, where other tests never
-    # take ports and the operating system rarely does. tools/dev/cluster.py uses ports from about
-    # base - 1700 to base + 1000.
+    # Choose a random base port, so high that the cluster's ports are unlikely to clash with those
+    # of other tests or the operating system.
     base = random.SystemRandom().randrange(62_800, 64_400)
     with tempfile.TemporaryDirectory() as home:
         environment = dict(os.environ, TALLY_CLUSTER_DIR=home, TALLY_CLUSTER_PORT=str(base))

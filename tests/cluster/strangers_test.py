@@ -285,8 +285,8 @@ def test_one_address_cannot_take_all_keys():
             cluster.ctl("inc", "hits", "--once", f"mine-{i}")
         cluster.ctl("transfer")
         cluster.wait_leader()
-        # Let the followers catch up, so that every node knows that we have used up our idempotency
-        # keys and refuses the next increment right away.
+        # We have now reached our limit of idempotency keys. Wait until all nodes know this, so that
+        # any of them refuses the next increment.
         cluster.wait_equal()
         done = cluster.ctl("inc", "hits", "--once", "one-more", code=3)
         expect("keys_full" in done.stderr and "--keys-per-address-max" in done.stderr, done.stderr)
@@ -294,8 +294,8 @@ def test_one_address_cannot_take_all_keys():
 
 
 def test_a_few_addresses_cannot_take_all_keys():
-    # The cluster has room for 40 idempotency keys, but two of them are reserved for
-    # `tallyctl outcome`.
+    # This test fills the table of idempotency keys, so make the table small. It has 40 slots. Two
+    # are reserved for the command `tallyctl outcome`, so the test can fill 38.
     with Cluster(BIN, flags=("--keys-max", "40"), redis=True) as cluster:
         leader = cluster.wait_leader()
 
@@ -319,13 +319,13 @@ def test_a_few_addresses_cannot_take_all_keys():
         expect(fill(14) == 1, "the last key")
         # There is no room for another idempotency key, so this increment is refused.
         lost = ("inc", "hits", "--once", "lost")
-        # Check only the error message, not the exit code. The outcome is "not applied" or
-        # "unknown", depending on whether a follower forwarded the request.
+        # tallyctl may reach the leader directly or through a follower. The exit code can differ
+        # between these cases, but the error is always "keys_full". So check only the error message.
         said = cluster.ctl("--timeout-ms", "2000", *lost, code=None).stderr
         expect("keys_full" in said, said)
         cluster.wait_equal()
-        # `tallyctl outcome` must work even when no more increments fit into the table of
-        # idempotency keys. It uses a reserved slot to block the key "lost".
+        # The cluster has refused the increment for lack of space. Asking what happened to that
+        # increment must still work.
         said = json.loads(cluster.ctl("--json", "outcome", "hits", "--once", "lost", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
         cluster.wait_equal()  # every node checks the limits with its own copy of the keys
@@ -508,9 +508,8 @@ def test_a_forged_entry_is_reported_and_repaired():
                 time.sleep(0.1)
         cluster.heal()
 
-        # The victim has committed the forged entry. The real leader's log contradicts this entry,
-        # so the victim now ignores the leader. `tallyctl status` must report this, and say how to
-        # repair the node.
+        # After our attack, one follower's log conflicts with the leader's. `tallyctl status` must
+        # warn about this follower within 20 seconds, and say how to fix it.
         said = ""
         until = time.monotonic() + 20
         while f"node {victim}: ignores node" not in said:

@@ -141,8 +141,8 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
   expect_open();
 }
 
-// When the leader has no room for another idempotency key, the client must give up, even if the
-// outcome is unknown. Waiting for room could take days.
+// The client must not retry when the server's table of idempotency keys is full, because the table
+// may stay full for days.
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
@@ -150,8 +150,8 @@ TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   // idempotency keys is full. But the network can deliver a forwarded request twice, and the leader
   // might execute the other copy. So the follower must answer "unknown".
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
-  // The client must pass this answer on without retrying. Its log index (7) shows that "keys full"
-  // comes from the leader, not from an outdated follower.
+  // The leader has no room for another idempotency key. This may not change for days. So the client
+  // must stop retrying, and return the error to its caller.
   expect_done(1, Outcome::kUnknown, Reason::kKeysFull);
 }
 

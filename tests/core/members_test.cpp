@@ -57,8 +57,8 @@ TEST(Members, ANodeThatLostItsDataIsNotTheSameNode) {
       << "the peer has lost its disk, and nobody has replaced it";
 }
 
-// A peer can report members that are not in this node's log yet. But a peer might lie, so its
-// report must never remove or replace a member that the log names.
+// A peer may tell us about members that we do not know yet. It must not be able to remove or
+// replace members, because it might be lying.
 TEST(MemberLists, AReportOnlyAddsNodes) {
   MemberLists lists;
   lists.set_own({LogIndex(5), {{.id = NodeId(1)}, {.id = NodeId(2), .directory_id = 22}}});
@@ -216,8 +216,7 @@ TEST_F(RaftMembers, DuringAChangeAnElectionNeedsBothQuorums) {
   group.deliver(0, 1);
   group.crash(1);
   group.run(200ms);
-  // The voters are changing from {1, 2, 3} to {1, 4, 5}, but only nodes 2 and 3 can still reach
-  // each other.
+  // Cut off nodes 4 and 5, so that a majority of the new voters {1, 4, 5} is unreachable.
   group.isolate(4);
   group.isolate(5);
   group.run(10s);
@@ -369,8 +368,8 @@ TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
   EXPECT_EQ(index_for(2, term), 0u) << "from now on, three of four nodes are needed, too";
   group.run(500ms);
   EXPECT_EQ(index_for(2, term), 0u);
-  // Change the voters to n2 and n3. The leader n1 and the asking follower n2 are not a majority of
-  // the new voters, because only n2 counts. So index_for() must return 0 ("no answer yet").
+  // A read needs confirmation from a majority of the voters. If the voters are nodes 2 and 3, that
+  // means both. Node 3 has not confirmed, so node 2's read must wait (the result is 0).
   ASSERT_EQ(group.change_members(1, members_of({2, 3})), "");
   EXPECT_EQ(index_for(2, term), 0u);
 }
@@ -455,7 +454,8 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   next.run(5s);
   ASSERT_EQ(next.leader(), 3u) << "it needs nobody else";
   EXPECT_EQ(next.raft(3).members(), Members(members_of({3})));
-  // The new group must contain exactly the data that node 3 had.
+  // Node 3 must still have the entry "kept". It cannot have "lost", which was written while node 3
+  // was disconnected.
   EXPECT_EQ(next.data_at(3, last.index.value()), "kept");
   EXPECT_NE(next.data_at(3, last.index.value() + 1), "lost");
 
@@ -466,8 +466,8 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   ASSERT_EQ(next.change_members(3, members_of({3, 4, 5})), "");
   next.run(500ms);
   EXPECT_EQ(next.raft(5).members(), Members(members_of({3, 4, 5})));
-  // The new node 5 must have the same log as the leader, node 3. This shows that followers accept
-  // the entries that the recovery added.
+  // Replication must work normally again: the newly added node 5 must have the same log as the
+  // leader, node 3.
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
   // Node 3 has formed a new group without node 1, which was believed to be dead. Now node 1 comes

@@ -489,8 +489,8 @@ TEST_F(NodeTest, WhenNoQuorumHasRoomWritesAreRefusedAndReadsAreNot) {
   EXPECT_EQ(storage_.writes_.size(), 1u);
 }
 
-// Old idempotency keys expire only when a later log entry is applied. So even if the table of keys
-// is full, the leader must add entries, or the table would stay full for ever.
+// Expired idempotency keys must be removed even if the cluster gets no other writes. Otherwise, a
+// full table of keys would stay full for ever.
 TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   config_.key_count_max = 1;
   start();
@@ -517,8 +517,8 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   request(4, ExecuteOnceRequest{
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
   expect_answer(4, Outcome::kNotApplied, Reason::kKeysFull);
-  // The follower must also send the leader a dummy request. This creates a log entry, and only
-  // applying an entry frees expired idempotency keys.
+  // The follower has no room for more idempotency keys. Every write to the log cleans up expired
+  // keys. So the follower must trigger a write, by sending the leader a request that does nothing.
   const auto* forwarded = last_to<ClientRequest>(2);
   ASSERT_NE(forwarded, nullptr);
   EXPECT_TRUE(std::holds_alternative<CloseSessionRequest>(forwarded->operation));
@@ -1205,9 +1205,8 @@ TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
     const uint64_t passed = last_to<ClientRequest>(3)->request_id;
     receive(3,
             ClientResponse{.request_id = passed, .outcome = Outcome::kRejected, .reason = reason});
-    // The network may have duplicated the forwarded request, and the other copy may have succeeded.
-    // So the follower must report "unknown". The exception is kRefused (counter out of bounds),
-    // because then all copies get the same answer.
+    // Expect "rejected" if the counter would go out of bounds (kRefused). Expect "unknown" for the
+    // other errors, because they do not prove that the increment was never executed.
     const bool of_request = reason == Reason::kRefused;
     expect_answer(id, of_request ? Outcome::kRejected : Outcome::kUnknown, reason);
   }
@@ -1725,8 +1724,8 @@ TEST_F(NodeTest, AFollowerWhoseStateIsReadAppliesAtOnce) {
   follow(2);
   append_and_commit(1, 0);
   sync();
-  // A client wants to read from this follower. It first asks which log entries must be applied for
-  // an up-to-date answer. The follower passes this question on to the leader, node 2.
+  // A client wants to read from this follower. The follower cannot know whether its data is up to
+  // date. So it must ask the leader, node 2.
   request(7, ReadIndexRequest{});
   const auto* asked = last_to<ClientRequest>(2);
   ASSERT_NE(asked, nullptr);
@@ -1788,8 +1787,8 @@ TEST_F(NodeTest, ALatePieceOfAnOlderSnapshotIsNothingOnceANewerOneIsInstalled) {
   node_->wake();
   ASSERT_TRUE(storage_.finishing_);
   storage_.complete_snapshot();
-  // The node has just stored the complete snapshot `sent`, but has not installed it yet. At this
-  // very moment, a piece of the snapshot `older` arrives.
+  // The node has received a whole snapshot and is about to install it. Now a late message from an
+  // older snapshot arrives. This must not prevent the installation.
   receive(2, older);
   EXPECT_TRUE(noted(NoteKind::snapshot_installed));
   EXPECT_FALSE(storage_.snapshot_call_);

@@ -166,8 +166,8 @@ TEST_F(RaftForgery, CommittedEntriesStay) {
   EXPECT_EQ(three.raft(3).distrusted(), kNoNode);
 }
 
-// A leader with a forged log can commit nothing, because the other nodes refuse to overwrite their
-// committed entries. The group must elect another leader.
+// If a node with a tampered log becomes the leader, the group must replace it. It could never
+// commit anything, because the others reject its log.
 TEST_F(RaftForgery, ALeaderWithForgedEntriesDoesNotStay) {
   three.expect_forgery();
   const uint64_t term = three.term(1);

@@ -146,8 +146,8 @@ void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
     return fail(fmt::format("{}: committed up to {}, but not what others did", who, commit));
   }
   if (commit <= committed_.size()) return;
-  // This node has committed an entry before any other node. Only a leader may do that. So the node
-  // must be the leader now, or have been the leader at the previous check (`seen.leader`).
+  // Followers learn about commits from the leader. So the first node to commit an entry must be the
+  // leader, or have just stepped down.
   if (!raft.is_leader() && !seen.leader) fail(who + ": a follower commits what no leader has");
   // A leader never commits an entry of an older term merely because a quorum stores it (§3.6.2 of
   // the Raft thesis).

@@ -95,8 +95,9 @@ class RaftInvariants {
   // For each pending read: the highest index that was committed on any node when the read was
   // requested.
   std::map<uint64_t, LogIndex> reads_;
-  // For each follower and term: the highest heartbeat number and timestamp received from the
-  // leader. Used to check that replies never contain higher ones.
+  // Followers echo the number and timestamp of the leader's heartbeats. A buggy follower might make
+  // these values up. To detect this, we store the highest values that each follower has received,
+  // per term.
   std::map<std::pair<NodeId, Term>, Echo> echoes_;
 };
 

@@ -117,9 +117,8 @@ void showValue(const Actions& actions, std::ostream& out) {
 rc::Seq<Actions> smaller(const Actions& actions) {
   std::vector<std::pair<size_t, size_t>> cuts;  // size and position of the part to remove
   const size_t size = actions.list.size();
-  // We shorten a failing test case by cutting actions out of it. `actions.at` is the position of
-  // the last cut after which the test still failed, so continue there. rapidcheck's default is to
-  // start over after every cut, which is too slow.
+  // Try removing actions from where we left off last time. Starting at the front of the list every
+  // time would be too slow.
   size_t at = actions.at;
   for (size_t chunk = actions.chunk == 0 ? (size + 1) / 2 : actions.chunk; chunk > 0; chunk /= 2) {
     for (; at < size; at += chunk) cuts.emplace_back(chunk, at);

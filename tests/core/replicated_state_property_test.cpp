@@ -137,16 +137,15 @@ class Model {
   // Returns true if the table of idempotency keys has room for the key of `step`.
   bool has_room_for_key(const Step& step) const {
     if (keys_.size() >= step.count_max) return false;
-    // Count the idempotency keys that this client address has stored. An address has two separate
-    // quotas, one for commands and one for questions about a command's outcome. Count only the kind
-    // that `step` belongs to.
+    // Each client address may use only a limited number of idempotency keys. Count how many this
+    // address has used. Questions ("was my command applied?") have their own limit, so they are
+    // counted separately.
     const auto held = static_cast<uint64_t>(std::ranges::count_if(keys_, [&](const auto& each) {
       const bool was_question = each.second.done.result.reason == Reason::kNeverApplied;
       return each.second.origin == step.origin && was_question == step.request.asks;
     }));
-    // One client address must not fill the whole table of idempotency keys. It may add a key only
-    // while it holds fewer keys than there are free slots, so it gets at most about half of the
-    // table.
+    // Limit how many idempotency keys one client address can hold, so that it cannot fill the whole
+    // table. Address 0 has no limit.
     return step.origin == 0 ||
            held < std::min<uint64_t>(step.count_max - keys_.size(), kOriginKeyCountMax);
   }

@@ -262,9 +262,8 @@ class PeerFuzz {
   // Checks that the group serves requests again once the forged messages have stopped.
   void expect_service() {
     served_ = false;
-    // Wait as long as the attack lasted, plus a minute. The forged messages may have pushed one
-    // node's term up the whole time, and the other nodes may need just as long to catch up, because
-    // Tally limits how fast a term can rise.
+    // The longer the attack lasted, the longer the nodes may need to agree on a term again. So
+    // allow the attack's duration, plus a minute.
     const Time until = now_ + (now_ - kBegin) + std::chrono::seconds(60);
     while (!served_) {
       CHECK(now_ < until, "the group does not serve any more");

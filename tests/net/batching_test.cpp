@@ -29,9 +29,8 @@ class BatchingTest : public testing::Test {
                        .committed = LogIndex(committed),
                        .applied_count = committed});
   }
-  // Simulates a batch of `count` requests that takes 500 microseconds to commit. After the commit,
-  // batching_ may decide to wait for more requests. `back` is the number of requests that arrive
-  // during this wait.
+  // Simulates committing a batch of `count` requests in 500 microseconds. `back` is how many
+  // clients send another request right afterwards.
   void batch(uint64_t count, uint64_t back) {
     now_ += microseconds(10);
     turn(now_, last_ + count, last_);
@@ -54,9 +53,8 @@ TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
   // While the leader commits a batch, it pauses reading from its clients, so that their requests
   // pile up into a larger batch. deaf_until() is the end of this pause.
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
-  // After it reads client requests, the leader pauses reading, so that the next requests pile up
-  // into a larger batch. Here the log grows without any client request (`heard` is false), so the
-  // pause must not be extended.
+  // The leader is ignoring its clients for 2000 microseconds, to let a batch build up. After 300
+  // microseconds, it appends entries of its own. The deadline must stay the same.
   turn(microseconds(300), 115, 105, /*heard=*/false);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.keeps());
@@ -100,8 +98,9 @@ TEST_F(BatchingTest, NeverWaitsLongerThanItLeavesClientsAlone) {
   EXPECT_EQ(batching_.keeps_until(), kStart + microseconds(902'000));
 }
 
-// A client usually sends its next request as soon as it gets an answer. So after a commit, the
-// leader waits briefly for as many requests as it has just answered.
+// After a commit, the leader answers its clients, and they usually send new requests right away.
+// The leader wants to write them all to disk in one batch. So if it has applied 40 commands, it
+// waits briefly for 40 requests.
 TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
   const auto turn_with = [&](uint64_t last, uint64_t committed, uint64_t applied_count) {
     batching_.on_turn({.began = kStart,
@@ -114,9 +113,8 @@ TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
                        .applied_count = applied_count});
   };
   turn_with(101, 100, 5000);
-  // One log entry with 40 commands is committed, so the number of applied commands rises from 5000
-  // to 5040. The 40 clients will probably send again soon. To put them into one batch, the leader
-  // must wait for 40 requests, not just one.
+  // This commit completes 40 requests at once. Their clients will probably send 40 more right away.
+  // The leader must wait for those, so that it can write them to disk together.
   turn_with(101, 101, 5040);
   ASSERT_TRUE(batching_.keeps());
   EXPECT_FALSE(batching_.is_over(kStart - microseconds(1), 39));
@@ -144,8 +142,8 @@ TEST_F(BatchingTest, WaitsForFewConnectionsOnly) {
 // for.
 TEST_F(BatchingTest, WaitsForNobodyWhenNobodyWasAnswered) {
   turn(microseconds(0), 200, 100);
-  // The leader commits entries, but answers no client (the last argument is 0). This happens, for
-  // example, if the entries came from an earlier leader.
+  // Commit entries that no client is waiting for. The leader has no reason to expect new requests,
+  // so it must not wait for any.
   turn(microseconds(300), 200, 200, true, true, 0);
   EXPECT_FALSE(batching_.keeps());
 }

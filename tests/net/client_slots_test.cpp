@@ -58,9 +58,8 @@ TEST_F(ClientSlotsTest, OthersGetAPlaceFromTheAddressWithTheMost) {
   EXPECT_FALSE(come(7, 8));
   // Address 7 already has the most slots.
   EXPECT_FALSE(come(7, 7));
-  // The server is full, but this client comes from an IP address (10) that has no connection yet.
-  // So the server makes room by closing a connection of the address that has the most. That
-  // connection belongs to client 4.
+  // Client 7 connects from an IP address that has no connection yet. The server is full, so it must
+  // drop someone. It drops client 4, whose address has the most connections.
   EXPECT_TRUE(come(7, 10));
   EXPECT_EQ(displaced_, 4u);
   EXPECT_FALSE(come(8, 11)) << "each of the four addresses has one slot";

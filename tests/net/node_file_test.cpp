@@ -187,9 +187,8 @@ TEST_F(NodeFileTest, ANewNodeAcceptsEveryPeerUntilItIsAMember) {
   EXPECT_FALSE(file.accepts(NodeId(3), 0x44, /*peer_was_added=*/true));
 }
 
-// A NODE file without its "batch" line must be rejected. That line shows that the node has written
-// to its log before. Without it, a node that has lost its log would look like a new node that never
-// had one.
+// Delete the line that says "this node has written a log" from the NODE file. Loading must fail, or
+// a lost log could go unnoticed.
 TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
   std::string text = read();
   // This line says that the node has written at least 5 batches to its log.

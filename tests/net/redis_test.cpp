@@ -661,8 +661,8 @@ TEST_F(RedisTest, AFollowerSaysWhyASequenceNumberIsWrong) {
     const int fd = connect();
     say(fd, "TALLY.INCRBY a 1 SESSION " + session + " SEQ 1 FIRST 1\r\n");
     step();
-    // The outcome is UNKNOWN, because the network can deliver a forwarded request twice, and the
-    // other copy may have been applied.
+    // The network can duplicate a request on its way to the leader. So even if the leader refuses
+    // the request now, it may have executed it earlier. That is why the refusal says kUnknown.
     refuse_one(Outcome::kUnknown, reason);
     EXPECT_EQ(heard(fd).substr(0, words.size()), words);
   }

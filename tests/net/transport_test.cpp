@@ -325,9 +325,8 @@ TEST_F(TransportTest, AFalseReportDoesNotSeparateHonestNodes) {
 
 // A peer that lies about a new member must not be able to keep that member from connecting.
 TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
-  // Each node's data directory has a unique id, by which other nodes recognise the node. Node 1 has
-  // to learn node 4's id from two peers, one honest and one lying. This is what the honest peer
-  // reports.
+  // Node 4 has just joined the cluster. Two peers will tell node 1 about it, but one of them lies.
+  // This is the list that the honest peer sends.
   const std::vector<Member> real = {{.id = NodeId(4), .directory_id = 4, .address = address_of(4)}};
   // Build a false list of members for a dishonest peer to send. Node 4 gets the wrong directory id,
   // and nodes 5 to 199 do not exist at all.
@@ -407,8 +406,7 @@ TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   one.transport().tell_progress(70);
   run({&one, &two}, [&] { return two.file().peer_batch(1).number == 70; });
-  // Simulate restoring node 1 from an old backup: it has reported 70 log writes to node 2, but
-  // restarts with none.
+  // Simulate restoring an old backup: after the restart, node 1's log has 0 batches instead of 70.
   one.restart();
   EXPECT_EQ(one.file().batch(), 0u);
   run({&one, &two}, [&] { return one.peer().connected(); });

@@ -217,11 +217,12 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
       status.last_index = status.durable_index = status.commit_index + (is_busy ? 1 : 0);
     };
   };
-  // A backlog that lasts until 13 s (130 * 100 ms) must pass. The usual deadline is 10 s, but busy
-  // nodes get extra time.
+  // Nodes normally have until 10 s to serve clients again. These nodes are busy with earlier
+  // requests until 13 s (130 * 100 ms). The simulator must wait for them instead of reporting a
+  // bug.
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
-  // Now the nodes serve no clients for 25 s (250 * 100 ms). Even the extended deadline has passed
-  // by then. The simulator must report this, and not extend the deadline again.
+  // If the nodes are too busy to serve clients for 25 s (250 * 100 ms), the simulator must stop
+  // waiting and report a failure.
   EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
 }
 
@@ -244,8 +245,8 @@ TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   // The leader begins with 250 entries that the followers lack. While they copy these entries, the
   // simulator must not report the cluster as stuck.
   EXPECT_EQ(verdict(leader_begins_with(250)), "ok");
-  // Here the nodes only append new entries, and serve no clients. The simulator must not count this
-  // as progress, because clients' retries can add entries forever, even in a stuck cluster.
+  // A growing log does not prove that the cluster works, because failed requests add entries too.
+  // Here, all requests fail, so the simulator must report a bug.
   EXPECT_EQ(verdict(leader_begins_with(0)), "the healed nodes do not serve");
 }
 

@@ -28,8 +28,8 @@ class LogWitnessTest : public ::testing::Test {
     if (get) operation.set_get(true);
     return operation;
   }
-  // Pretends that a client sent `command` as its operation `id`, and that the cluster committed it.
-  // A later call with the same `key` counts as a retry, so its command is not executed again.
+  // Pretends that the cluster has committed a client's `command`. To simulate a retry, call this
+  // again with the same `key`.
   void commit(const OperationId& id, const std::string& command, uint64_t key) {
     const std::string bytes = workload_.request(id, operation(command));
     workload_.on_commit({++last_index_, Term(1), LogTime(1), EntryType::kCommand,

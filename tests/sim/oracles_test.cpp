@@ -423,8 +423,8 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
 // The simulator must report a bug if the replacement for a lost node begins an election before it
 // has been added as a voter.
 TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
-  // Replace node 3 by a new node, which becomes a voter and begins an election. The simulator is
-  // shown only the election. So it must complain that the node is not a voter.
+  // Only voters may begin an election. Node 3 is replaced by a new machine, and we never tell the
+  // simulator that this machine may vote. So its election must be reported as a bug.
   step(Actor(3).is_replaced().times_out());
   expect_fires("members", "a node without a vote begins an election");
 }
@@ -587,8 +587,8 @@ TEST_F(OraclesTest, AnAcknowledgementOfAnEarlierTermIsJudgedByTheLogBeforeTheSte
   Actor follower(1);
   media(1, {Term(1), kNoNode}, {entry(1, 1), entry(2, 1)});
   step(follower.takes(2, 1, {entry(1, 1), entry(2, 1)}));
-  // The leader of term 2 replaces entry 2. The simulator's checks do not see this change until the
-  // test calls step(follower) below.
+  // The leader of term 2 overwrites entry 2. Right afterwards, the follower sends a late
+  // acknowledgement for the old entry 2. This is legal, so the simulator must not report it.
   follower.takes(3, 2, {entry(1, 1), entry(2, 2)});
   send(follower, 2, acknowledgement(1, 2));
   expect_silent();
@@ -699,15 +699,16 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
   expect_silent();
 }
 
-// Normally, it is a bug if a node forgets its vote, because it could then vote twice in one term. A
-// node that has lost its disk is an exception: after its repair, it refuses all vote requests for
-// that term. The simulator must allow this, even if the node crashes right after the repair.
+// A node loses its disk, and so forgets its vote. To avoid voting twice, it refuses all vote
+// requests in the current term. This is safe, so the simulator must not report a bug when the node
+// restarts.
 TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);
   // The node loses its disk, and with it the record of its vote.
   start(actor.votes_for(2, 1).is_wiped());
-  // The node gets its log back from the leader, and crashes before the simulator checks it again.
+  // The node recovers its log from the leader, and restarts. The simulator must not complain,
+  // because the node has done nothing wrong.
   start(actor.is_repaired_and_restarts());
   expect_silent();
   EXPECT_EQ(actor.votes_for(3, 1).raft().hard_state().voted_for, kForgottenVote);
@@ -793,9 +794,8 @@ TEST_F(OraclesTest, AVoteAgainstALeaderThatWasHeardLately) {
   Actor follower(1);
   hears(follower, 2, 1);
   expect_silent();
-  // Node 1 has just heard from its leader, so it must refuse to vote. We create a second copy of
-  // node 1 that missed the heartbeat and does vote. The simulator cannot tell the copies apart, and
-  // must report the vote.
+  // A follower must not vote while it still hears from its leader. Node 1 has just received a
+  // heartbeat. We now fake a vote by node 1, so the simulator must report a bug.
   step(Actor(1).votes_for(3, 2));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -808,9 +808,8 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   VoteRequest request;
   request.term = Term(2);
   request.pre_vote = true;
-  // To fake the bug, we create another node with the id 1, and let it wait long enough (201 ms) to
-  // grant the pre-vote. The simulator goes by the id, so it believes that the pre-vote came from
-  // the original follower, just 51 ms after a heartbeat.
+  // Fake a pre-vote by node 1 at 201 ms. The simulator saw node 1 get a heartbeat at 150 ms, so it
+  // must report that the pre-vote came too soon.
   step(Actor(1).hears(2, 1, 0, 0, 0).waits(201).receive(3, request));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -939,8 +938,8 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
   step(Actor(1).leads(3));
   expect_silent();
-  // Make it look as if node 1 had stayed leader for 1000 ms without any answers. The original node
-  // would have stepped down, so a new Actor(1) plays its part.
+  // Make it look as if node 1 were still the leader after 1000 ms without any answers. The
+  // simulator must report this as a bug.
   step(Actor(1).waits(1000).leads(3).idles());
   expect_fires("leadership", "a leader leads on although no quorum answers it");
 }

@@ -429,8 +429,8 @@ TEST(ScenarioText, EachTimeOfAPlanHasABound) {
           << timed.before << error_at(beyond);
     }
   }
-  // after_ms may be at most 1000000000. Each repetition of a fault adds every_ms to after_ms. Here,
-  // the second occurrence gets 999999996 + 5, which is too much, so the fault must be rejected.
+  // A fault may be delayed by at most one billion ms (after_ms). This fault is just below the
+  // limit, but it repeats 5 ms later. The repetition is over the limit, so it must be rejected.
   EXPECT_NE(spec_error("fault { kind: RING times: 2 every_ms: 5 "
                        "trigger { when { committed: 1 } after_ms: 999999996 } }")
                 .find("fault 2 needs after_ms within"),
@@ -722,8 +722,8 @@ TEST(Recorded, OperationsAsAListGiveTheSameRunUntilTheLastHasBegun) {
     listed.record = true;
     const RunResult as_listed = run(listed);
     EXPECT_EQ(as_listed.record.SerializeAsString(), as_drawn.record.SerializeAsString()) << seed;
-    // Compare only the first half of the runs' hashes. The ends may differ, because the original
-    // run schedules a few operations that never start, and the replay lacks them.
+    // The replay may differ from the original run near the end, so compare only the first half of
+    // their checkpoints.
     ASSERT_GT(as_drawn.checkpoints.size(), 2u);
     const size_t half = as_drawn.checkpoints.size() / 2;
     EXPECT_TRUE(std::equal(as_drawn.checkpoints.begin(),

@@ -113,8 +113,8 @@ class HeldWorld final : public World {
     std::string error;
     disk_ = PosixDisk::open(loop_, directory_.path() + "/data", error);
     CHECK(disk_ != nullptr, "{}", error);
-    // Normally, the disk passes every sync to a worker thread, which takes extra time. After this
-    // call, it holds back short syncs. run() then performs them itself.
+    // Normally, the disk starts every sync on a worker thread. We want to test syncs on the event
+    // loop's thread instead. hold_syncs() makes small syncs wait until run() performs them.
     disk_->hold_syncs();
   }
   Disk& disk() override { return *disk_; }
@@ -375,9 +375,8 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   ASSERT_EQ(finish(), DiskStatus::kOk);
   EXPECT_EQ(write(200'000), DiskStatus::kOk);
   writeback_error = EIO;
-  // A large write goes to the device at once, so it sees the I/O error. It must report this error,
-  // because the kernel will not repeat it at the next sync. A small write stays in memory for now,
-  // and succeeds.
+  // The disk now fails with EIO. A large write must report this at once. A small write still
+  // succeeds, because it only goes to memory.
   EXPECT_EQ(write(200'000), DiskStatus::kIoError);
   EXPECT_EQ(write(100), DiskStatus::kOk) << "is left to the sync";
   writeback_error = ENOSPC;
@@ -415,8 +414,8 @@ TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
   EXPECT_FALSE(disk->has_held_sync()) << "nobody asked for it";
   finish();
 
-  // Repeat the small write and the sync with hold_syncs() turned on. This time, the sync must wait
-  // until we release it.
+  // So far, syncs have started immediately. Now turn on hold_syncs(), and write and sync again.
+  // This sync must wait until we call release_sync().
   disk->hold_syncs();
   write("a", 100);
   disk->sync("a", 1);

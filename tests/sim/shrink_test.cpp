@@ -71,8 +71,8 @@ RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
   const auto serves = [&](const std::vector<int>& items) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
-    // Accept `items` if it contains all wanted numbers, or if it has an even length and contains at
-    // least half of them. This odd rule lets an item that is needed now become removable later.
+    // The result deliberately depends on the list's length. So an item that cannot be removed now
+    // may be removable once the list is shorter.
     return found == wanted.size() || (found * 2 >= wanted.size() && items.size() % 2 == 0);
   };
   std::vector<int> items = numbers(256);
@@ -369,8 +369,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   // "h2@21" means "the record h2, if it has version 21". This is the right version, because the
   // 21st request wrote h2.
   add("delete hosts h2@21");
-  // In this fake simulator, the Nth request writes version N of a record. A run fails only if it
-  // ends with "delete hosts h2@V", where V is at most the version of the record h2.
+  // We replace the simulator with a fake. The fake reports a bug if a run writes the record h2 and
+  // finally deletes it. The delete counts only if its version number is not too high.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;
@@ -383,8 +383,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   };
   const ShrinkResult result = shrink(spec_of(text), "", hooks);
   ASSERT_EQ(result.spec.operations.size(), 2u);
-  // shrink() has removed the first 20 requests, so it must also have lowered the version number in
-  // the delete from 21 to 1.
+  // "@21" meant "as written by request 21". shrink() has removed 20 requests, so request 21 is now
+  // request 1. The delete must therefore say "@1".
   EXPECT_EQ(result.spec.operations[1].request(), "delete hosts h2@1");
 }
 
@@ -490,9 +490,8 @@ TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
 }
 
 TEST(Shrink, WarnsIfAHangHasShrunkToARunThatIsOnlyLong) {
-  // To save time, shrink() assumes that a run hangs once it exceeds 200,000 events. In this fake
-  // simulator, the original run really hangs, but a run with fewer faults ends after 300,000
-  // events. So shrink() is fooled, and must warn the user.
+  // shrink() stops each run after 200,000 events, so it can mistake a long run for a hang. Check
+  // that it warns the user when this happens.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const int64_t budget = spec.params.event_count_max();

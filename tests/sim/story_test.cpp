@@ -109,9 +109,9 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   EXPECT_EQ(text.find("fault 1: "), std::string::npos) << text;
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
-  // When explain_text() shortens its output, it writes "... N lines in between" for the lines that
-  // it drops. Here we ask it to drop just the first line. That line is important, so explain_text()
-  // keeps it, and the remark must not appear.
+  // explain_text() prints the last N lines, plus any important earlier lines. Here, the only
+  // earlier line is important, so everything is printed. The output must not claim that lines were
+  // left out.
   const size_t line_count = outline_of(result, world.story(), 0).lines.size();
   const std::string nearly_all = explain_text(spec, result, world.story(), line_count - 1);
   EXPECT_EQ(nearly_all.find("lines in between"), std::string::npos) << nearly_all;
@@ -352,8 +352,8 @@ constexpr const char* kLostAnswer =
 TEST(Explain, FollowsARequestThroughLossAndRetry) {
   const std::string text =
       explained_as(explained(kLostAnswer), {"exactly-once", "a clause", "a message", 0, {0, 2}});
-  // The made-up violation involves two requests: the increments by 100 and by 10. The explanation
-  // must show both, although the first had finished before anything went wrong.
+  // The explanation must show what happened to both requests involved in the failure: the increment
+  // by 100 and the increment by 10.
   expect_all(text, {"asks n2: increment c0 by 100 (session 2, sequence 1)",
                     "increment c0 by 100 (session 2, sequence 1) of n2 -> proposes entry 3",
                     "answers n2: 100", "to increment c0 by 100 (session 2, sequence 1)",

@@ -254,8 +254,8 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
 
 // Making a run longer must add faults at its end, without changing the earlier ones.
 TEST(Plan, AFaultIsDrawnByItsOwnNumber) {
-  // The test compares the faults of a short and a long run. aimed_percent=0 excludes faults that
-  // are triggered by an event in a node, because their deadlines depend on the run's length.
+  // Settings shared by a short and a long run. They are chosen so that the length of a run does not
+  // affect its early faults.
   const std::vector<std::string> open_end = {"faults.interval_ms=300", "faults.calm_end_ms=0",
                                              "faults.length_ms_max=10", "faults.aimed_percent=0"};
   std::vector<std::string> longer = open_end;
@@ -314,9 +314,9 @@ TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
   EXPECT_EQ(spec.plan[0].kind(), TRANSFER);
   EXPECT_EQ(spec.plan[1].kind(), CRASH);
   expect_ok(run(spec));
-  // Check that the crash is really needed. Without it, the only fault is a leadership transfer. Try
-  // each node as the target: a transfer to the current leader does nothing, so that run tests
-  // nothing.
+  // Now remove the crash, so that only the leadership transfer remains. If the target is already
+  // the leader, nothing happens and the run is useless. We don't know which node leads, so we try
+  // them all.
   spec.plan.pop_back();
   int vacuous_count = 0;
   for (int64_t node = 1; node <= spec.params.nodes(); ++node) {
@@ -836,8 +836,8 @@ bool hears_during_fault(const std::string& trace, int to, int from) {
 // Runs a cluster with a network fault that lasts one second, and returns the trace. `fields` gives
 // the fault's kind and targets.
 std::string cut_trace(const std::string& fields, int nodes) {
-  // The tests look for messages in the trace to see which links work. So add clients that keep the
-  // nodes sending messages.
+  // Add five busy clients, so that the nodes keep sending messages. Without traffic, the trace
+  // would not show which links work.
   return traced(small("params { nodes: " + std::to_string(nodes) +
                       " duration_ms: 2500 workload { clients: 5 think_us_max: 10000 } } "
                       "fault { kind: " +
@@ -1021,8 +1021,8 @@ TEST(Plan, AimedFaultsBeginAtEventsInsideNodes) {
     for (size_t i = 0; i < spec.plan.size(); ++i) {
       const Trigger& trigger = spec.plan[i].trigger();
       const int64_t begun_ns = result.record.begun_ns(static_cast<int>(i));
-      // Check only the faults that wait for an event and give up at a deadline. Faults that come
-      // from a scenario file may wait without a deadline.
+      // This test is only about faults that wait for an event (`when`) and have a deadline. Skip
+      // all others.
       if (!trigger.has_when() || !trigger.has_deadline_ms()) continue;
       ++aimed;
       if (begun_ns < 0) continue;
@@ -1043,8 +1043,8 @@ TEST(Plan, SomeRunsCutOffOneLeaderAfterTheOther) {
         std::count_if(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
           return fault.kind() == ISOLATE_LEADER && fault.trigger().has_when();
         });
-    // Use only runs that isolate the leader at least ten times and have at most one other fault. We
-    // allow that one because the simulator may add a crash, to be sure that some fault happens.
+    // Skip the run unless it isolates the leader at least ten times and has at most one other
+    // fault.
     if (isolations < 10 || isolations + 1 < std::ssize(spec.plan)) continue;
     const RunResult result = run(spec);
     expect_ok(result);

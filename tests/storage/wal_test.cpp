@@ -466,7 +466,7 @@ TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   EXPECT_GE(*prepared(), 2 * node.wal->end().offset);
   EXPECT_LT(*prepared(), 2 * node.wal->end().offset + kChunkBytes);
 
-  // Restart the node, and check that the next file is again prepared in small steps and is ready
+  // Even after a restart, the node must prepare its next log file a little at a time, and finish
   // before the current file is full.
   ASSERT_EQ(node.restart().entries.size(), index);
   ASSERT_TRUE(write());
@@ -1022,8 +1022,8 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
     append_batch_record(header, forged);
   }
   ASSERT_TRUE(node.write({entry(2, 1, forged)}));
-  // Corrupt the last write, as a crash would. Recovery must just drop it, and not mistake the
-  // forged headers in its data for later writes.
+  // The entry that we just wrote contains bytes that imitate log headers. Now corrupt that entry,
+  // as a crash would. Recovery must discard it and not be fooled by those bytes.
   node.world.flip(segment_name(1), batch + 200, 1);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
@@ -1162,8 +1162,8 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
-  // Overwrite the new snapshot file with the old one, directly on the disk. The last argument is a
-  // dummy token that the snapshot store ignores.
+  // So far, the new snapshot is readable. Now overwrite its file with the old snapshot, as a faulty
+  // disk might. The next read must detect this.
   node.world.disk.write(snapshot_name(LogIndex(4)), 0, std::as_bytes(std::span(old_file)),
                         SnapshotStore::kFirstToken);
   node.world.run();

@@ -368,9 +368,8 @@ int write_history(const BenchOptions& options) {
 std::string cell(const Measured& measured, Verdict expected) {
   const Verdict verdict = measured.result.verdict;
   if (verdict == Verdict::kUnknown) return "unknown";
-  // "masked" means that an increment was deliberately applied twice, but the checker found no
-  // violation. This happens if another increment with an unknown outcome could explain the
-  // counter's value.
+  // Some histories contain a deliberate error. Operations with unknown outcomes can hide that error
+  // from the checker. In that case, print "masked" after the time.
   return fmt::format("{:.1f}{}", measured.ms, verdict == expected ? "" : " masked");
 }
 

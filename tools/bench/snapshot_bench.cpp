@@ -170,8 +170,8 @@ class Bench {
     const int64_t end = begin + turn_ns;
     int64_t wall_before = begin;
     int64_t cpu_before = clock_ns(CLOCK_THREAD_CPUTIME_ID);
-    // Alternate between 16 increments and one step() of background work. Stop when the time is up
-    // and step() reports that it has finished.
+    // The measurement lasts at least until `end`. It runs longer if step() returns false, which
+    // means that a snapshot is still being written.
     for (bool content = true; wall_before < end || !content; content = step(wall_before < end)) {
       for (int i = 0; i < kStepApplies; ++i) {
         increment(draw(7, index_) % kNames);
@@ -228,8 +228,8 @@ class Snapshots {
   Snapshots(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
       : state_(state), file_(file), piece_bytes_(piece_bytes) {}
 
-  // Writes the next small part of a snapshot. Returns true if the benchmark can stop: no time is
-  // left (`time` is false), and the last snapshot is complete.
+  // Writes a little more snapshot data. Starts new snapshots only while `time` ("time remains") is
+  // true. Returns true when there is nothing left to do.
   bool step(bool time) {
     if (!file_.idle()) return false;
     if (!reader_) {

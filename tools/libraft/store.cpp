@@ -16,9 +16,8 @@ Store::Store(sim::NodeEnv& env)
       vote_file_(env.node_disk(), "vote", kVoteFile),
       log_file_(env.node_disk(), "log", kLogFile) {
   env.node_disk().set_client(this);
-  // In a real cluster, the initial member list is written to each founding node's disk before any
-  // node starts. In the simulator, a crash could interrupt that write. So we never write the list,
-  // and these nodes recreate it in memory at every start.
+  // If this node is one of the group's first voters, give it the initial member list. The list is
+  // never saved, so do this at every start.
   if (env.node_id() <= env.first_voters().back()) bootstrap();
   for (const std::string& record : vote_file_.recover()) {
     PackedReader reader(record);

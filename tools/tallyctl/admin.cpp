@@ -90,8 +90,8 @@ std::string membership_trouble(const NodeAnswer& answer, const net::Status* lead
                   [&](const net::Member& member) { return member.id() == answer.id.value(); });
   const uint64_t id = answer.id.value();
   if (answer.message.status().role() == "waiting") {
-    // If the leader lists this node as a member and has a connection to it, there is nothing to
-    // report. The node has already been added, and will soon get the group's data.
+    // No warning is needed if the node has already been added to the group and the leader is
+    // connected to it. It will soon catch up.
     if (is_member && is_connected(*leader, id)) return {};
     const std::string command = members_command_text(printable(leader->group()));
     return is_member

@@ -105,9 +105,8 @@ class Bench {
   struct Load {
     std::unique_ptr<CtlClient> client;
     std::vector<Slot> slots;
-    // The indexes of the free elements of `slots`. Normally, a free slot is reused at once. But a
-    // client may send only a limited number of requests after its oldest unanswered one. At that
-    // limit, free slots wait here (see begin_held()). Not used with --rate.
+    // A free list for `slots`: the indexes at which a new operation can be stored. With --rate,
+    // `idle_` is used instead.
     std::vector<size_t> held;
   };
 
@@ -197,9 +196,9 @@ void Bench::add_load(uint64_t number, NodeId leader) {
       [this, &load](const Client::Done& done, Time now) { on_done(load, done, now); });
 }
 
-// Starts one operation on the benchmark client `load`. Its latency is measured from `due`, the time
-// at which it was scheduled to start.
-// REQUIRES: load.slots[index] is free. The operation is stored there.
+// Starts a new operation in load.slots[index]. Its latency is measured from `due`, the planned
+// start time.
+// REQUIRES: the slot is free.
 void Bench::begin(Load& load, size_t index, Time due, Time now) {
   Slot& slot = load.slots[index];
   const uint64_t number = begun_++;

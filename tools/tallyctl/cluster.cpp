@@ -213,8 +213,8 @@ std::string CtlClient::peers_error(bool has_peers) const {
 }
 
 bool CtlClient::finds_no_majority() const {
-  // At least one node must really have answered "no majority". Without this check, we would also
-  // return true when no node is reachable.
+  // Return true if at least one node has answered "no majority", and all other nodes have said the
+  // same or are unreachable.
   return last_reason_ == Reason::kNoMajority &&
          std::all_of(troubles_.begin(), troubles_.end(), [](const Trouble& trouble) {
            return trouble.unreached || trouble.leaderless;

@@ -77,8 +77,8 @@ class CounterWalk {
   int run();
 
  private:
-  // This class starts two kinds of operations: reading the next page of the list of counters, and
-  // removing a counter. A read always has this operation id, and removals have higher ids.
+  // The list of counters is fetched one page at a time. This operation id is reserved for those
+  // fetches.
   static constexpr uint64_t kPage = 0;
 
   static ClientConfig config_of(const ClusterFlags& flags, const Cluster& cluster);
@@ -151,7 +151,8 @@ int CounterWalk::run() {
   return left_some ? kExitNotApplied : kExitDone;
 }
 
-// Starts the next requests: removals of counters, or a read of the next page.
+// Sends a remove request for each counter in `to_remove_`. When all have been answered, fetches
+// more counters from the cluster.
 void CounterWalk::start_next() {
   if (failure_) return;
   while (!to_remove_.empty() && client_.has_room()) {
@@ -224,11 +225,9 @@ void CounterWalk::on_removed(const Client::Done& done) {
     }
     return;
   }
-  // We tried to remove the counter by subtracting its value. Two errors only mean that another
-  // client was faster, so ignore them:
-  // - kRefused: the counter's value has changed.
-  // - kRecordsFull: the counter is already gone. Subtracting from it would create a new counter,
-  //   and the cluster has no room for one.
+  // Ignore errors that come from a race with another client:
+  // - kRefused: the counter no longer has the value that we read.
+  // - kRecordsFull: the counter no longer exists, and the cluster is too full to create it again.
   const bool has_changed = done.reason == Reason::kRefused || done.reason == Reason::kRecordsFull;
   if (!has_changed && !failure_) failure_ = done;
 }

@@ -54,12 +54,12 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
 // lost). `silent` lists the unavailable members.
 int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
-  // Returns true if voter `id` is expected to be running. A voter that does not answer now still
-  // counts if the user is replacing it or changing its address, because tallyctl has already
-  // checked that the new node or address answers.
+  // Returns true if voter `id` will be running after the change. A replacement node or a new
+  // address counts as running, because tallyctl has just contacted it.
   const auto is_running = [&](uint64_t id) {
-    // A directory_id other than 0 marks a new node that is about to join. Existing members come
-    // from the leader's status, which leaves this field at 0.
+    // A node that does not answer is listed in `silent`. But the user may be replacing it with a
+    // new node (nonzero directory_id), or moving it to a new address. In both cases, it counts as
+    // running.
     return !silent.contains(id) || members.at(id).directory_id() != 0 ||
            members.at(id).address() != silent.at(id).address();
   };
@@ -287,9 +287,9 @@ Problem Changer::disk_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
   if (member.directory_id() == 0 || old == now.end()) return {};
-  // The group already has a member with this id. If that member has the same address and the leader
-  // is connected to it, assume that it is this very node. The user is then just repeating the
-  // command, which is no error.
+  // The user wants to add a node whose id is already in the group. Perhaps they just ran the same
+  // command twice. To find out, check that the address has not changed and that the leader is
+  // connected to the node.
   const bool has_moved =
       !old->second.address().empty() && old->second.address() != member.address();
   if (!has_moved && is_connected(leader_, member.id())) return {};

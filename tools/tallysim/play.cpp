@@ -200,15 +200,15 @@ class Debugger {
     return json(200, fmt::format(R"({{"run":{}}})", runs_.size() - 1));
   }
 
-  // Estimates how likely run `number` is to fail, by repeating it with different random numbers
-  // until a time limit (kOddsTime, in real time) is reached. Returns the number of repetitions, and
-  // how many of them failed in the same way as the original. `body` holds the parameters as JSON.
+  // Handles the browser's request "how often does this run fail with other seeds?". Tries as many
+  // seeds as the time limit allows, and answers, for example, "3 of 50".
   WebAnswer odds(size_t number, const std::string& body) const {
     simdjson::dom::parser parser;
     simdjson::dom::element wanted;
     // The simulated time, in microseconds, at which the run switches to a different random seed.
     int64_t at_us = 0;
-    // How many seeds the browser's earlier requests have already tried. This request skips them.
+    // Where to resume: if this is 50, earlier calls have tried 50 random seeds, and this call
+    // starts with the 51st.
     uint64_t first = 0;
     if (parser.parse(body).get(wanted) || wanted["at_us"].get(at_us) ||
         wanted["first"].get(first)) {
@@ -223,8 +223,8 @@ class Debugger {
     uint64_t failed_count = 0;
     do {
       ++count;
-      // Run the simulation again, switching to a new seed at time `at_us`. The sum gives each
-      // repetition a different seed.
+      // Run the simulation again, but from time `at_us` on, use a random seed that we have not
+      // tried yet.
       spec.redraw = {sim::VirtualTime(std::chrono::microseconds(at_us)), spec.seed + first + count};
       const sim::SeedReport report = runner.run(spec);
       if (report.verdict() == "violation" && sim::fingerprint(report) == failure) ++failed_count;

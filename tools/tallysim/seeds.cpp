@@ -48,9 +48,8 @@ std::string seeds_of_commit(std::string_view text, size_t plus, SeedRange& range
     return fmt::format(
         "--seeds {}: give ID+COUNT with a commit's 7 to 40 hexadecimal digits, or `commit`", text);
   }
-  // Use a hash of the commit ID as the first seed, so that different commits almost never share
-  // seeds. The shifts keep it below 2^52, so that the last seed of the range cannot exceed kSeedMax
-  // (2^53 - 1).
+  // Hash the commit ID, so that each commit tests different seeds. The shifts shrink the hash to
+  // stay well below the largest allowed seed (kSeedMax).
   range.first = (XXH3_64bits(id.data(), kIdDigits) >> 24) << 12;
   range.last = range.first + count - 1;
   return {};
@@ -94,8 +93,8 @@ std::string read_slurm(SlurmTask& task, bool& is_set) {
 // - `index` (out): the part for this task, counting from 1.
 // - `count` (in/out): the number of parts. Pass 0 to get one part per task.
 std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& count) {
-  // The user has said into how many parts to split the seeds, so task N runs part N. Ignore Slurm's
-  // number of tasks, which is 1 when the user reruns a single task.
+  // If the user has specified `count`, trust it. Slurm's own count of processes is too low when
+  // only some of them are rerun.
   if (count > 0) {
     index = task.id;
     if (task.step == 1 && index >= 1 && index <= count) return {};

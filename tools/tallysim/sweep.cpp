@@ -260,9 +260,8 @@ class Sweep {
     return run_command_line(seed, options_.scenario_name, options_.assignments);
   }
 
-  // Outputs one line of JSON. The line is printed if the user has given --json. If there is an
-  // output directory, the line is also added to record_, which is later saved there as sweep.json.
-  // `tallysim report --sweep` reads that file.
+  // Outputs one line of JSON: to stdout if --json is set, and to sweep.json (written later) if
+  // there is an output directory.
   void tell_programs(const std::string& line) {
     if (options_.json) fmt::print("{}", line);
     if (!options_.out_directory.empty()) record_ += line;
@@ -368,9 +367,9 @@ class Sweep {
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
     if (system == nullptr) return;
     std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // Add a count of 0 for each basic Raft event that never occurred, so that the summary lists it
-    // as untested. Skip this if no commit was seen, because the simulated system then may not
-    // report its events at all.
+    // The summary should list the Raft events that never happened, so add them with a count of 0.
+    // But some simulated systems do not report events at all. We recognize those by the missing
+    // "committed" event, and skip them.
     if (counts.contains("committed")) {
       for (const NoteKind note : sim::kGeneralNotes) {
         counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);
