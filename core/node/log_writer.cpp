@@ -36,7 +36,7 @@ void LogWriter::persist(Output& output, Time now) {
     send_after_.push_back({output.persist_number, std::move(envelope)});
   }
   if (!output.persist.empty()) owed_.merge(output.persist);
-  owed_number_ = output.persist_number;
+  requested_number_ = output.persist_number;
   // Only one disk write can run at a time. A write also needs a reason: either there is new data,
   // or it is time to mark the previous write as complete (to "seal" it).
   if (is_writing() || (owed_.empty() && now < seal_due_at())) return;
@@ -54,7 +54,7 @@ void LogWriter::persist(Output& output, Time now) {
   }
   seal_owed_ = !owed_.empty();
   owed_ = {};
-  written_number_ = owed_number_;
+  written_number_ = requested_number_;
   phase_ = Phase::kWriting;
   node_.storage.write(write_);
 }

@@ -68,7 +68,7 @@ class LogWriter {
   Output::Persist owed_;
   // Raft numbers its write requests. This is the number of the newest one, which may still be
   // waiting to be written.
-  uint64_t owed_number_ = 0;
+  uint64_t requested_number_ = 0;
   // Raft numbers its write requests. Writing has started for all requests up to and including this
   // number, but may not have finished.
   uint64_t written_number_ = 0;

@@ -109,15 +109,13 @@ std::string RedisServer::refusal(std::string_view name) const {
 // Picks the session through which this connection sends its next increments. The session lets the
 // cluster recognize a retry, so that no increment is applied twice. Returns an error message for
 // the client, or an empty string on success.
-std::string RedisServer::choose_member(Connection& connection, std::string_view name) {
+std::string RedisServer::choose_session(Connection& connection, std::string_view name) {
   std::string error = refusal(name);
   if (!error.empty()) return error;
   const bool full = under_way_ >= config_.limits.waiting_count_max;
-  // All Redis connections share a pool of sessions, `pool_`. `member` is the index of a session in
-  // that pool, and has nothing to do with Raft membership.
-  const auto member = full ? std::optional<uint32_t>() : pool_.choose();
-  if (member) {
-    connection.member = *member;
+  const auto session_index = full ? std::optional<uint32_t>() : pool_.choose();
+  if (session_index) {
+    connection.session_index = *session_index;
     return {};
   }
   ++counts_.shed;
@@ -158,7 +156,7 @@ RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand
   // own.
   const bool alone = is_near_counter_limit(bundle) && counters().value(arguments[1]) == 0;
   if (bundle.empty()) {
-    const std::string error = choose_member(connection, arguments[1]);
+    const std::string error = choose_session(connection, arguments[1]);
     if (!error.empty()) return refuse(connection, error);
     connection.bundle_closed = alone;
   } else if (alone || connection.bundle_closed || bundle.command().size() >= kBundleBytes ||
@@ -174,7 +172,7 @@ RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand
 void RedisServer::send_bundle(Connection& connection) {
   connection.bundle_sent = true;
   under_way_ += connection.bundle.weight();
-  pool_.start(now_, connection.member, uint64_t{connection.index} << 32,
+  pool_.start(now_, connection.session_index, uint64_t{connection.index} << 32,
               Client::Execute{Bytes::passing(connection.bundle.command())});
   connection.bundle.drop_command();
 }
@@ -278,7 +276,7 @@ void RedisServer::execute_transaction(Connection& connection) {
     counts_.errors += transaction->bundle.put_replies({}, connection.resp3, connection.out);
     return;
   }
-  const std::string error = choose_member(connection, {});
+  const std::string error = choose_session(connection, {});
   if (!error.empty()) return fail(connection, error);
   connection.bundle.add_transaction(transaction->bundle);
   // If the transaction would create too many counters, its whole log entry is refused. So near the

@@ -324,8 +324,8 @@ void RedisServer::submit(Time now) {
   handle_timeouts();
   // Give each session its own sender address (endpoint), so that the node's answers can be routed
   // back to the right session. The first address, kReadsEndpoint, is taken by reads, hence the + 1.
-  pool_.take_sends([&](uint32_t member, ClientRequest&& request) {
-    owner_.on_redis_request({Endpoint(kReadsEndpoint.value() + 1 + member),
+  pool_.take_sends([&](uint32_t session_index, ClientRequest&& request) {
+    owner_.on_redis_request({Endpoint(kReadsEndpoint.value() + 1 + session_index),
                              endpoint_of(config_.node), std::move(request)});
   });
   const bool asked = answer_by_ != kNever;
@@ -347,8 +347,8 @@ size_t RedisServer::reply(Time now) {
   now_ = now;
   for (auto& [to, response] : responses_) {
     if (to != kReadsEndpoint) {
-      const uint64_t member = to.value() - kReadsEndpoint.value() - 1;
-      pool_.on_response(now, static_cast<uint32_t>(member), response);
+      const uint64_t session_index = to.value() - kReadsEndpoint.value() - 1;
+      pool_.on_response(now, static_cast<uint32_t>(session_index), response);
     } else if (answer_by_ != kNever && response.request_id == question_) {
       if (response.outcome == Outcome::kOk) {
         answer_by_ = kNever;

@@ -208,7 +208,7 @@ class RedisServer final : public FrontEnd {
     bool relies_on_watch = false;
     // The index of this connection's session in the server's session pool. Valid only while the
     // connection has unfinished commands.
-    uint32_t member = 0;
+    uint32_t session_index = 0;
     // The number of the command in `slots[0]`. Commands are numbered consecutively, and each answer
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
     uint32_t first_slot = 0;
@@ -295,7 +295,7 @@ class RedisServer final : public FrontEnd {
   // ---- Implemented in logged_commands.cpp and tally_commands.cpp
   Step refuse(Connection& connection, std::string_view text);
   std::string refusal(std::string_view name) const;
-  std::string choose_member(Connection& connection, std::string_view name);
+  std::string choose_session(Connection& connection, std::string_view name);
   bool is_near_counter_limit(const RedisBundle& bundle) const;
   bool may_join_bundle(const Connection& connection, const RedisCommand& command) const;
   Step bundle(Connection& connection, const RedisCommand& command, const Arguments& arguments);

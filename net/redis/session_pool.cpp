@@ -21,42 +21,42 @@ constexpr Duration kAttemptTimeout = std::chrono::seconds(1);
 
 SessionPool::SessionPool(const SessionPoolConfig& config) : config_(config) {}
 
-size_t SessionPool::member_count_max() const {
+size_t SessionPool::session_count_max() const {
   return std::max<size_t>(1, config_.operations_max / kOperationsPerSession);
 }
 
 void SessionPool::set_limits(Duration operation_timeout, size_t operations_max) {
   config_.operation_timeout = operation_timeout;
   config_.operations_max = operations_max;
-  for (Member& member : members_) {
-    member.client->set_timeouts(kAttemptTimeout, operation_timeout);
+  for (Session& session : sessions_) {
+    session.client->set_timeouts(kAttemptTimeout, operation_timeout);
   }
 }
 
-bool SessionPool::is_roomy(uint32_t member) const {
-  const Client& client = *members_[member].client;
+bool SessionPool::is_roomy(uint32_t session_index) const {
+  const Client& client = *sessions_[session_index].client;
   return client.open_count() <= kRoomyCount && client.has_room();
 }
 
 std::optional<uint32_t> SessionPool::choose() {
-  if (current_ < members_.size() && is_roomy(current_)) return current_;
-  const auto count = static_cast<uint32_t>(members_.size());
+  if (current_ < sessions_.size() && is_roomy(current_)) return current_;
+  const auto count = static_cast<uint32_t>(sessions_.size());
   // Prefer the first sessions in the pool. Under low load, the others then stay unused and expire.
   // This makes room for other clients, because the cluster limits the number of sessions.
   for (uint32_t i = 0; i < count; ++i) {
     if (is_roomy(i)) return current_ = i;
   }
-  if (members_.size() < member_count_max()) {
+  if (sessions_.size() < session_count_max()) {
     ClientConfig config;
     config.nodes = {config_.node};
-    config.seed = draw(config_.seed, members_.size());
+    config.seed = draw(config_.seed, sessions_.size());
     config.secret = config_.secret;
     config.operation_timeout = config_.operation_timeout;
     config.attempt_timeout = kAttemptTimeout;
     config.backoff = std::chrono::milliseconds(10);
     config.is_in_node = true;
     config.operations_max = kOperationsPerSession;
-    members_.push_back({std::make_unique<Client>(config)});
+    sessions_.push_back({std::make_unique<Client>(config)});
     return current_ = count;
   }
   for (uint32_t i = 0; i < count; ++i) {
@@ -65,32 +65,32 @@ std::optional<uint32_t> SessionPool::choose() {
   return {};
 }
 
-void SessionPool::start(Time now, uint32_t member, uint64_t operation_id,
+void SessionPool::start(Time now, uint32_t session_index, uint64_t operation_id,
                         Client::Operation operation) {
   ++open_count_;
-  members_[member].client->start(now, operation_id, std::move(operation));
-  after(member);
+  sessions_[session_index].client->start(now, operation_id, std::move(operation));
+  after(session_index);
 }
 
-void SessionPool::on_response(Time now, uint32_t member, const ClientResponse& response) {
-  members_[member].client->on_response(now, config_.node, response);
-  after(member);
+void SessionPool::on_response(Time now, uint32_t session_index, const ClientResponse& response) {
+  sessions_[session_index].client->on_response(now, config_.node, response);
+  after(session_index);
 }
 
 void SessionPool::wake(Time now) {
   if (now < due_) return;
   due_ = kNever;
-  for (uint32_t i = 0; i < members_.size(); ++i) {
-    if (now >= members_[i].client->due()) members_[i].client->wake(now);
+  for (uint32_t i = 0; i < sessions_.size(); ++i) {
+    if (now >= sessions_[i].client->due()) sessions_[i].client->wake(now);
     after(i);
   }
 }
 
-void SessionPool::after(uint32_t member) {
-  Client& client = *members_[member].client;
+void SessionPool::after(uint32_t session_index) {
+  Client& client = *sessions_[session_index].client;
   due_ = std::min(due_, client.due());
-  if (!client.sends().empty() && !std::exchange(members_[member].touched, true)) {
-    touched_.push_back(member);
+  if (!client.sends().empty() && !std::exchange(sessions_[session_index].touched, true)) {
+    touched_.push_back(session_index);
   }
   open_count_ -= client.dones().size();
   dones_.insert(dones_.end(), client.dones().begin(), client.dones().end());

@@ -2,7 +2,7 @@
 // commands of thousands of client connections.
 //
 // A session allows only kSessionWindow unanswered requests at a time, so the pool opens as many
-// sessions as it needs. Each member of the pool is one session with its own object of the class
+// sessions as it needs. Each session has its own object of the class
 // Client (core/client/client.h). This object gives each increment a sequence number, and repeats
 // the request with the same number until the outcome is known. It sends all requests to the node in
 // which the pool runs. If this node is a follower, it forwards them to the leader.
@@ -39,15 +39,18 @@ class SessionPool {
   // Chooses a session for a client's next increments, and returns its index in the pool. Returns
   // nullopt if all sessions are full and the pool may not open another.
   std::optional<uint32_t> choose();
-  // Returns true if the session with the index `member` can start another operation.
-  bool has_room(uint32_t member) const { return members_[member].client->has_room(); }
-  // Starts an operation in a session of this pool. `member` is the index that choose() returned.
-  // When the operation has ended, dones() contains its result with the same `operation_id`.
+  // Returns true if the given session can start another operation.
+  bool has_room(uint32_t session_index) const {
+    return sessions_[session_index].client->has_room();
+  }
+  // Starts an operation in a session of this pool. `session_index` is the index that choose()
+  // returned. When the operation has ended, dones() contains its result with the same
+  // `operation_id`.
   //
   // Increments that must stay in order have to use the same session.
-  // REQUIRES: has_room(member).
-  void start(Time now, uint32_t member, uint64_t operation_id, Client::Operation operation);
-  void on_response(Time now, uint32_t member, const ClientResponse& response);
+  // REQUIRES: has_room(session_index).
+  void start(Time now, uint32_t session_index, uint64_t operation_id, Client::Operation operation);
+  void on_response(Time now, uint32_t session_index, const ClientResponse& response);
   // Handles all timeouts and retries that are due. Must be called at the time due() or soon after.
   void wake(Time now);
   Time due() const { return due_; }
@@ -56,10 +59,10 @@ class SessionPool {
   // session, the oldest request comes first.
   template <class Take>
   void take_sends(Take take) {
-    for (const uint32_t member : touched_) {
-      members_[member].touched = false;
-      auto& sends = members_[member].client->sends();
-      for (Client::Send& send : sends) take(member, std::move(send.request));
+    for (const uint32_t session_index : touched_) {
+      sessions_[session_index].touched = false;
+      auto& sends = sessions_[session_index].client->sends();
+      for (Client::Send& send : sends) take(session_index, std::move(send.request));
       sends.clear();
     }
     touched_.clear();
@@ -76,21 +79,22 @@ class SessionPool {
   size_t open_count() const { return open_count_; }
 
  private:
-  // Each member of the pool is one session. It has its own Client object, which keeps track of the
+  // One session of the pool. It has its own Client object, which keeps track of the
   // session's sequence numbers and retries.
-  struct Member {
+  struct Session {
     std::unique_ptr<Client> client;
-    bool touched = false;  // `client` has requests to send, and this member is in the list touched_
+    bool touched =
+        false;  // `client` has requests to send, and this session is in the list touched_
   };
-  bool is_roomy(uint32_t member) const;
-  size_t member_count_max() const;
+  bool is_roomy(uint32_t session_index) const;
+  size_t session_count_max() const;
   // The pool keeps a summary of all its sessions: the finished operations, the earliest timeout,
   // and which sessions have requests to send. This function updates that summary for the session
-  // with the index `member`. Call it after every change to that session.
-  void after(uint32_t member);
+  // with the index `session_index`. Call it after every change to that session.
+  void after(uint32_t session_index);
 
   SessionPoolConfig config_;
-  std::vector<Member> members_;
+  std::vector<Session> sessions_;
   uint32_t current_ = 0;  // the session that choose() tries first
   std::vector<uint32_t> touched_;
   std::vector<Client::Done> dones_;

@@ -243,9 +243,10 @@ RedisServer::Step RedisServer::start_tally(Connection& connection, const RedisCo
   }
   if (connection.slots.empty()) {
     const std::string_view name = arguments.size() > 1 ? arguments[1] : std::string_view();
-    const std::string error = choose_member(connection, name);
+    const std::string error = choose_session(connection, name);
     if (!error.empty()) return refuse(connection, error);
-  } else if (under_way_ >= config_.limits.waiting_count_max || !pool_.has_room(connection.member)) {
+  } else if (under_way_ >= config_.limits.waiting_count_max ||
+             !pool_.has_room(connection.session_index)) {
     return Step::kWait;
   }
   if (command.verb == RedisVerb::kTallyOpen) {
@@ -260,7 +261,7 @@ RedisServer::Step RedisServer::start_tally(Connection& connection, const RedisCo
   ++under_way_;
   const uint32_t number = connection.first_slot + static_cast<uint32_t>(connection.slots.size());
   connection.slots.push_back(std::move(slot));
-  pool_.start(now_, connection.member, uint64_t{connection.index} << 32 | number,
+  pool_.start(now_, connection.session_index, uint64_t{connection.index} << 32 | number,
               std::move(operation));
   return Step::kDone;
 }

@@ -43,12 +43,12 @@ void Batching::on_turn(const Turn& turn) {
   // Do not wait for more requests if no batch was just committed, or if it had only one command. A
   // lone client gains nothing from batching.
   if (batch_began == kNever || applied_count < 2) return;
-  if (turn.answered_count == 0 || turn.answered_count > kAnsweredMax || !take_chance()) return;
+  if (turn.answered_count == 0 || turn.answered_count > kAnsweredMax || !should_wait()) return;
   wanted_ = applied_count;
   keeps_until_ = turn.ended + std::min(turn.began - batch_began, kGatherMax);
 }
 
-bool Batching::take_chance() {
+bool Batching::should_wait() {
   if (missed_count_ < kMissedMax) return true;
   // After a commit, the leader normally waits briefly for more requests, to write them to disk
   // together. Lately, too few have arrived each time. So skip the wait, except for an occasional

@@ -68,7 +68,7 @@ class Batching {
  private:
   // Returns true if it is worth waiting for more requests before the next disk write. It is worth
   // it if waiting has helped recently, or if it is time to try again.
-  bool take_chance();
+  bool should_wait();
 
   Time deaf_until_ = Time::min();
   LogIndex last_;               // the index of the last log entry in the previous iteration

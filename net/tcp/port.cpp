@@ -20,7 +20,7 @@ constexpr Duration kStrangerTimeMin = milliseconds(20);
 // When too many connections are waiting for their handshake, the node closes the oldest to make
 // room. But if even the oldest has only just been opened, the node instead stops accepting
 // connections for this long.
-constexpr Duration kRoomRetry = milliseconds(10);
+constexpr Duration kAcceptPause = milliseconds(10);
 // In one iteration of the event loop, the node reads about this many bytes from all clients
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
 // Raft's heartbeats.
@@ -288,7 +288,7 @@ void Port::accept(int fd) {
   inbound.connection->set_frame_bytes_max(kSmallFrameBytesMax);
   inbound.connection->adopt(fd, config_.credentials);
   strangers_.insert(endpoint);
-  if (!has_room_for_stranger(now)) listener_.pause(kRoomRetry);
+  if (!has_room_for_stranger(now)) listener_.pause(kAcceptPause);
 }
 
 // A "stranger" is a connection that has not completed its handshake. The node allows only a limited

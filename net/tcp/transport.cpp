@@ -311,7 +311,7 @@ bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) cons
 
 void Transport::send(Envelope&& envelope) {
   if (is_client(envelope.to)) {
-    if (!openings_.empty()) end_session(envelope);
+    if (!openings_.empty()) finish_opening_session(envelope);
     return port_.send_to_client(group_.group_id, envelope);
   }
   Peer* peer = find_peer(node_of(envelope.to));
@@ -674,7 +674,7 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
 // If `answer` replies to a request to open a session, readdresses it to the client that asked. This
 // is needed because begin_session() gave the request a temporary sender id. Other answers are left
 // unchanged.
-void Transport::end_session(Envelope& answer) {
+void Transport::finish_opening_session(Envelope& answer) {
   // `openings_` holds the unanswered requests to open a session. Check whether `answer` belongs to
   // one of them.
   const auto opening = openings_.find(answer.to.value());

@@ -251,7 +251,7 @@ class Transport final : public Network, private PortUser {
   std::string permission_error(const Sender& sender, NativeCommand command);
   static Origin limited_origin(const Sender& sender);
   std::string begin_session(const Sender& sender, Envelope& envelope);
-  void end_session(Envelope& answer);
+  void finish_opening_session(Envelope& answer);
   net::Hello hello_to(const Peer& peer) const;
   void on_hello_reply(Peer& peer, Link& link, const net::HelloReply& reply);
   void connect(Peer& peer, Lane lane);

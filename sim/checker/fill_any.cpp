@@ -114,7 +114,7 @@ struct Frame {
 
 // One row in a table of the unused increments, such as "three increments by 5 are left". The table
 // is sorted by delta, largest first.
-struct Suffix {
+struct AvailableDelta {
   uint32_t cls;
   uint64_t left;  // the number of unused increments in this class
   uint64_t delta;
@@ -352,7 +352,7 @@ class AnyFiller {
   std::optional<bool> next_filling(Frame& frame) {
     Choice& choice = frame.choices[0];
     const uint64_t amount = amount_of(frames_.size() - 1);
-    if (!budget_.spend(1 + list_suffixes(amount) / kClassesPerState)) return std::nullopt;
+    if (!budget_.spend(1 + list_available_deltas(amount) / kClassesPerState)) return std::nullopt;
     // The part of `amount` that is still missing.
     uint64_t rest = choice.empty() ? amount : 0;
     // The current position in the list of increment sizes. The list is sorted largest first, so the
@@ -366,11 +366,11 @@ class AnyFiller {
         if (choice.empty()) return false;
         at = take_one_less(choice, &rest);
       }
-      while (at < suffixes_.size() && suffixes_[at].delta > rest) ++at;
-      const bool too_few = at == suffixes_.size() || suffixes_[at].total < rest;
-      back = too_few || rest % suffixes_[at].divisor != 0;
+      while (at < available_deltas_.size() && available_deltas_[at].delta > rest) ++at;
+      const bool too_few = at == available_deltas_.size() || available_deltas_[at].total < rest;
+      back = too_few || rest % available_deltas_[at].divisor != 0;
       if (back) continue;
-      const Suffix& suffix = suffixes_[at++];
+      const AvailableDelta& suffix = available_deltas_[at++];
       const uint64_t count = std::min<uint64_t>(suffix.left, rest / suffix.delta);
       choice.push_back({suffix.cls, static_cast<uint32_t>(count)});
       rest -= count * suffix.delta;
@@ -389,8 +389,8 @@ class AnyFiller {
 
   // Changes `choice`, which is one way to fill a gap, so that the caller can look for the next way.
   // Removes the increment with the smallest delta from `choice`, and adds this delta to `rest`, the
-  // part of the gap that must now be filled with smaller deltas. Returns the position in suffixes_
-  // of the next smaller delta.
+  // part of the gap that must now be filled with smaller deltas. Returns the position in
+  // available_deltas_ of the next smaller delta.
   //
   // If all smaller increments together are not enough to fill `rest`, the function also removes all
   // other increments with the same delta as the removed one. Removing only some of them would be
@@ -398,11 +398,12 @@ class AnyFiller {
   size_t take_one_less(Choice& choice, uint64_t* rest) const {
     Part& last = choice.back();
     const size_t at = place_of(last.cls);
-    *rest += suffixes_[at].delta;
+    *rest += available_deltas_[at].delta;
     --last.count;
-    const bool too_few = at + 1 == suffixes_.size() || suffixes_[at + 1].total < *rest;
+    const bool too_few =
+        at + 1 == available_deltas_.size() || available_deltas_[at + 1].total < *rest;
     if (too_few) {
-      *rest += last.count * suffixes_[at].delta;
+      *rest += last.count * available_deltas_[at].delta;
       last.count = 0;
     }
     if (last.count == 0) choice.pop_back();
@@ -410,19 +411,19 @@ class AnyFiller {
   }
 
   // The search keeps two lists of deltas: all deltas in ascending order (classes_), and the
-  // currently usable ones in descending order (suffixes_). Given a delta's index `cls` in the first
-  // list, this function returns its index in the second.
+  // currently usable ones in descending order (available_deltas_). Given a delta's index `cls` in
+  // the first list, this function returns its index in the second.
   size_t place_of(uint32_t cls) const {
-    const auto it =
-        std::lower_bound(suffixes_.begin(), suffixes_.end(), classes_[cls].delta,
-                         [](const Suffix& suffix, uint64_t delta) { return suffix.delta > delta; });
-    return static_cast<size_t>(it - suffixes_.begin());
+    const auto it = std::lower_bound(
+        available_deltas_.begin(), available_deltas_.end(), classes_[cls].delta,
+        [](const AvailableDelta& suffix, uint64_t delta) { return suffix.delta > delta; });
+    return static_cast<size_t>(it - available_deltas_.begin());
   }
 
   // Rebuilds the list of increments that are smaller than `amount` and not yet used. Returns the
   // number of loop iterations, which count towards the checker's work limit.
-  uint64_t list_suffixes(uint64_t amount) {
-    suffixes_.clear();
+  uint64_t list_available_deltas(uint64_t amount) {
+    available_deltas_.clear();
     const size_t end = class_of(amount);
     unsigned __int128 total = 0;
     uint64_t divisor = 0;
@@ -431,9 +432,9 @@ class AnyFiller {
       if (left == 0) continue;
       total += static_cast<unsigned __int128>(left) * classes_[c].delta;
       divisor = std::gcd(divisor, classes_[c].delta);
-      suffixes_.push_back({c, left, classes_[c].delta, divisor, total});
+      available_deltas_.push_back({c, left, classes_[c].delta, divisor, total});
     }
-    std::reverse(suffixes_.begin(), suffixes_.end());
+    std::reverse(available_deltas_.begin(), available_deltas_.end());
     return end;
   }
 
@@ -612,7 +613,7 @@ class AnyFiller {
   std::vector<uint32_t> candidates_;
   // A table of the increments that the search has not used yet, largest first. For example: two
   // increments by 5, then one by 3.
-  std::vector<Suffix> suffixes_;
+  std::vector<AvailableDelta> available_deltas_;
   // The combination of increments that extend() is building.
   Choice choice_;
   // The furthest point at which the search got stuck in its current attempt, as an index into

@@ -83,7 +83,7 @@ bool MonotoneSolver::compute_deadlines() {
   // Some refusals prove that the counter was already above `h`, because the increment was refused
   // for exceeding its upper bound. This function finds the earliest time at which such a refusal
   // returned, and lowers `deadline` to that time.
-  auto take_thresholds_above = [&](uint64_t h) {
+  auto apply_refusals_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_[--next]];
       if (refusal.ret >= late_deadline) continue;
@@ -92,12 +92,12 @@ bool MonotoneSolver::compute_deadlines() {
     }
     deadline = std::min(deadline, late_deadline);
   };
-  take_thresholds_above(height_after(item_count_));
+  apply_refusals_above(height_after(item_count_));
   deadlines_[item_count_] = deadline;
   for (uint32_t p = item_count_; p-- > 0;) {
     // The counter only grows. So operation `p` is a violation if it started after the counter was
     // known to be higher than the value that `p` saw.
-    take_thresholds_above(pre(p));
+    apply_refusals_above(pre(p));
     if (item(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
     // Suppose that operation `p` read 8 and returned at time 100. The counter only grows, so all
     // operations that saw less than 8 must have taken effect by time 100, too.
@@ -105,7 +105,7 @@ bool MonotoneSolver::compute_deadlines() {
     // Refusals also set a deadline for the operations before `p`. Suppose that these operations
     // took the counter to 5, and that a refusal shows that it had reached 7 by time 100. Then they
     // must all have taken effect by time 100.
-    take_thresholds_above(height_after(p));
+    apply_refusals_above(height_after(p));
     deadlines_[p] = deadline;
   }
   return true;

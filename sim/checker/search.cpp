@@ -135,7 +135,7 @@ class Search {
 
   // Estimates the cost, in search steps, of trying combinations of unanswered increments. For
   // example, the search may try +2 and +3 together to explain why the counter rose by 5.
-  uint64_t several_cost(const State& state) const {
+  uint64_t combination_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
     // Cost is measured in visited states, but the work here consists of checking pairs of
     // operations. A pair is much cheaper than a state. So count the pairs, and divide by
@@ -185,7 +185,7 @@ class Search {
     space_.copy(final_, layer_);
     size_t depth = 0;
     // The greatest depth at which the search has had to backtrack so far.
-    size_t trouble_depth = 0;
+    size_t dead_end_depth = 0;
     size_t attempt_count = 0;
     bool complete = !space_.has_ambiguous();
     for (;;) {
@@ -210,7 +210,7 @@ class Search {
         ++depth;
         // At a dead end, the search retries with slower, more thorough settings. Once it gets past
         // that dead end, it no longer needs them. Switch back to the fast settings.
-        if (depth > trouble_depth) attempt_count = 0;
+        if (depth > dead_end_depth) attempt_count = 0;
         tidy_up();
         continue;
       }
@@ -218,7 +218,7 @@ class Search {
       if (width == kWidthMax) return PassEnd::kLost;
       // Dead end. Remember how far the search got, then backtrack and try again. Each retry goes
       // back twice as far, and considers more alternatives.
-      trouble_depth = std::max(trouble_depth, depth);
+      dead_end_depth = std::max(dead_end_depth, depth);
       go_back(back_min_ << attempt_count, &depth, &complete);
       ++attempt_count;
     }
@@ -295,14 +295,14 @@ class Search {
       if (layer_.states[s].spent_count >= spent_cap) continue;
       // The checker limits its total work, so that it cannot run forever. Trying several increments
       // at once is expensive. Count that cost first, and give up if it exceeds the limit.
-      if (several && !spend(several_cost(layer_.states[s]))) return false;
+      if (several && !spend(combination_cost(layer_.states[s]))) return false;
       space_.expand_directed(layer_, s, several, next_layer_);
     }
     if (!next_layer_.states.empty() || several) return true;
     // The search has found no way to continue. As a last resort, try combinations of unanswered
     // increments. For example, +2 and +3 together could explain why the counter rose by 5.
     for (size_t s = 0; s < layer_.states.size(); ++s) {
-      if (!spend(several_cost(layer_.states[s]))) return false;
+      if (!spend(combination_cost(layer_.states[s]))) return false;
       space_.expand_directed(layer_, s, true, next_layer_);
     }
     return true;

@@ -117,7 +117,9 @@ std::string deed_text(const Fault& fault) {
     case PARTITION: return fmt::format("cut {} off from {}", target, peer);
     case ISOLATE_LEADER: return fmt::format("isolate {} from {}", target, peer);
     case ONE_WAY: return fmt::format("lose all that {} send to {}", target, peer);
-    case BRIDGE: return fmt::format("cut {} off from all but {}", peer, target);
+    case BRIDGE:
+      return fmt::format("cut {} off from all but {}", fault.peer_size() > 0 ? peer : "nobody",
+                         target);
     case RING: return "let each node hear only the two next to it";
     case FLAP:
       return fmt::format("cut {} off from {} and back every {} ms", target, peer,

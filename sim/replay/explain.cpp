@@ -235,7 +235,7 @@ std::string shape_of(std::string_view text) {
 // out repetitions. The key is a pair: who did it, and the text that describes the action.
 using Deeds = std::map<std::pair<std::string, std::string>, int>;
 // If a node does the same thing again and again, `explain` prints only this many lines about it.
-constexpr int kTold = 2;
+constexpr int kRepeatsShownMax = 2;
 
 // Returns true if this trace line can be hidden, because earlier lines have already shown the same
 // actions several times. `deeds` counts how often each action has appeared, and is updated here.
@@ -249,7 +249,7 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
   while (!rest.empty()) {
     const size_t end = std::min(rest.find("; "), rest.size());
     // Ignore numbers, so that "votes for n2" and "votes for n3" count as the same action.
-    if (++deeds[{line.who, shape_of(rest.substr(0, end))}] <= kTold) repeat = false;
+    if (++deeds[{line.who, shape_of(rest.substr(0, end))}] <= kRepeatsShownMax) repeat = false;
     rest.remove_prefix(std::min(end + 2, rest.size()));
   }
   return repeat;
@@ -259,9 +259,11 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
 // starts again after each fault or change of leadership.
 bool is_exact_repeat(const std::vector<Named>& named, const Story::Line& line, Deeds& deeds) {
   if (is_landmark({}, line)) deeds.clear();
-  // We show identical lines only kTold times. But a request involved in the failure may look just
-  // like earlier, harmless requests. Count its lines separately, so that they are still shown.
-  return ++deeds[{is_named(named, line) ? "involved " + line.who : line.who, line.text}] > kTold;
+  // We show identical lines only kRepeatsShownMax times. But a request involved in the failure may
+  // look just like earlier, harmless requests. Count its lines separately, so that they are still
+  // shown.
+  return ++deeds[{is_named(named, line) ? "involved " + line.who : line.who, line.text}] >
+         kRepeatsShownMax;
 }
 
 // Replaces each series of repeated lines with one line such as "... 5 more like those above".

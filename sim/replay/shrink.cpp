@@ -131,7 +131,7 @@ class Shrinker {
       step_ = "budget";
       accept_change([](RunSpec& spec) { spec.params.set_event_count_max(kHangEvents); });
     }
-    make_data(find_smaller_run() ? recorded() : result.before.record());
+    replace_random_with_recorded(find_smaller_run() ? recorded() : result.before.record());
     fewer_nodes(kOtherSeeds);
     cut_ends();
     restage_the_end(kEventsForRestaging / 2);
@@ -285,7 +285,7 @@ class Shrinker {
   // Tries to turn a random run into a fixed script. `record` says when each fault began and which
   // operations the clients sent, and we write these into the run's description. Each change is kept
   // only if the run still fails in the same way.
-  void make_data(const RunRecord& record) {
+  void replace_random_with_recorded(const RunRecord& record) {
     step_ = "data";
     const auto begun_count = static_cast<size_t>(record.begun_ns_size());
     // Try to give each fault a fixed start time. For example, "crash when node 2 becomes leader"

@@ -21,7 +21,7 @@ using ProtoMessage = google::protobuf::Message;
 constexpr size_t kColumnsMax = 100;
 // The summary at the top of a scenario file lists at most this many operations and this many
 // network errors. Operations named in the failure message are always listed.
-constexpr size_t kToldMax = 20;
+constexpr size_t kListedMax = 20;
 
 // Returns true if the clients of this run choose their operations at random. They do this if the
 // run has no list of operations.
@@ -81,11 +81,11 @@ std::string capitalized(std::string text) {
 
 // Returns the indexes of the operations worth showing in a summary of the run: the first few, and
 // any that the error `message` mentions.
-std::vector<size_t> told_operations(const RunSpec& spec, const std::string& message) {
+std::vector<size_t> operations_to_list(const RunSpec& spec, const std::string& message) {
   std::vector<size_t> told;
   for (size_t i = 0; i < spec.operations.size(); ++i) {
     const bool named = message.find(operation_name(spec.operations[i])) != std::string::npos;
-    if (i < kToldMax || named) told.push_back(i);
+    if (i < kListedMax || named) told.push_back(i);
   }
   return told;
 }
@@ -101,13 +101,13 @@ std::string course_text(const RunSpec& spec, const std::string& message) {
                        capitalized(trigger_text(fault.trigger())) + ": " + fault_text(fault));
   }
   // To keep the text short, describe only some of the operations if there are many.
-  const std::vector<size_t> told = told_operations(spec, message);
+  const std::vector<size_t> told = operations_to_list(spec, message);
   for (const size_t i : told) {
     const ClientOperation& operation = spec.operations[i];
     steps.emplace_back(operation.at_us(), fmt::format("At {} ms: {}", operation.at_us() / 1000,
                                                       operation_text(operation)));
   }
-  for (size_t i = 0; i < std::min(kToldMax, spec.noise.size()); ++i) {
+  for (size_t i = 0; i < std::min(kListedMax, spec.noise.size()); ++i) {
     steps.emplace_back(spec.noise[i].at_us(), capitalized(noise_text(spec.noise[i])));
   }
   std::stable_sort(steps.begin(), steps.end(),
@@ -117,8 +117,8 @@ std::string course_text(const RunSpec& spec, const std::string& message) {
   if (spec.operations.size() > told.size()) {
     text += "And " + count_text(spec.operations.size() - told.size(), "more operation") + ". ";
   }
-  if (spec.noise.size() > kToldMax) {
-    text += "And " + count_text(spec.noise.size() - kToldMax, "more such message") + ". ";
+  if (spec.noise.size() > kListedMax) {
+    text += "And " + count_text(spec.noise.size() - kListedMax, "more such message") + ". ";
   }
   if (draws_operations(spec)) {
     text += "Clients: " + std::to_string(spec.params.workload().clients()) +

@@ -20,9 +20,9 @@ namespace {
 constexpr Endpoint kLocalClient = kFirstClient + 1'000'000;
 
 // The random choices that a client makes for each read: how long it waits first (kPause), what it
-// asks for (kQuery), and which kind of read it uses, such as a stale read (kManner). Each choice
+// asks for (kQuery), and which kind of read it uses, such as a stale read (kReadKind). Each choice
 // gets its own random number.
-enum Aspect : uint64_t { kPause = 1, kQuery, kManner };
+enum Aspect : uint64_t { kPause = 1, kQuery, kReadKind };
 
 // Each simulated client runs its operations in numbered "lanes", which are like threads. The
 // ordinary clients, which use the network, own the lanes 1 to N. This function returns N. Clients
@@ -78,7 +78,7 @@ std::optional<Envelope> LocalReads::begin(uint32_t host) {
   workload_.draw_query(bits(reader.id, kQuery), reader.read);
   reader.invoke_ns = queue_.now().time_since_epoch().count();
   reader.manner =
-      static_cast<Manner>(scale(bits(reader.id, kManner), static_cast<uint64_t>(Manner::kCount)));
+      static_cast<Manner>(scale(bits(reader.id, kReadKind), static_cast<uint64_t>(Manner::kCount)));
   reader.token = reader.manner == Manner::kToken ? newest_token_ : Token{};
   reader.open = true;
   reader.committed = oracles_.committed_index();

@@ -279,7 +279,7 @@ void FaultRunner::begin_messages(size_t position) {
 
 // Reports the messages that faults have dropped, delayed or duplicated since the last call. Writes
 // them to the trace and updates the fault statistics.
-void FaultRunner::tell_struck_messages() {
+void FaultRunner::trace_affected_messages() {
   for (const SimNetwork::Struck& struck : env_.network.take_struck()) {
     const Fault& fault = env_.plan[struck.id];
     Ongoing& ongoing = ongoing_[struck.id];
@@ -398,10 +398,11 @@ bool FaultRunner::damage(const Fault& fault, Host& host) {
   const bool keeps_quorum_intact = env_.params.faults().damage_majority() == 0;
   if (keeps_quorum_intact && !env_.oracles.are_quorum(intact)) return false;
   const bool is_lost = fault.kind() == NEW_DISK;
-  if (takes_down(fault) || fault.kind() == OLD_COPY || is_lost) take_down(fault, host);
+  const bool stops_node = takes_down(fault) || fault.kind() == OLD_COPY || is_lost;
+  if (stops_node) take_down(fault, host);
   if (is_lost) env_.cluster.on_new_disk(host);
   const std::string what = host.damage(fault);
-  if (what.empty()) return takes_down(fault);
+  if (what.empty()) return stops_node;
   env_.narrator.line(env_.queue.now(), fmt::format("n{}", host.id().value()), what);
   return true;
 }
@@ -499,10 +500,10 @@ bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   // two exceptions:
   // - The fault has an ordinal, as in "crash at the third sync". The node then restarts at once.
   // - The fault only disturbs messages, so it never stops a node.
-  const bool ends_by_itself = fault.has_ordinal() || fault.kind() == MESSAGES;
+  const bool never_keeps_node_down = fault.has_ordinal() || fault.kind() == MESSAGES;
   // Some faults take the node down immediately. Others, such as "crash at the next sync", take it
   // down only once they have been triggered (`hit`).
-  const bool down = takes_down(fault) || (ongoing_[position].hit && !ends_by_itself);
+  const bool down = takes_down(fault) || (ongoing_[position].hit && !never_keeps_node_down);
   return down && acts_on(position, number);
 }
 

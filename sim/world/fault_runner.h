@@ -67,7 +67,7 @@ class FaultRunner {
   void after_event() {
     if (watched_count_ > 0) check_conditions();
     if (!due_.empty()) schedule_due();
-    if (env_.network.has_struck()) tell_struck_messages();
+    if (env_.network.has_struck()) trace_affected_messages();
   }
   // Ends all faults, and prevents further ones until the end of the run. Hosts that are down or
   // paused stay in that state until the caller starts or resumes them.
@@ -148,7 +148,7 @@ class FaultRunner {
   void hold_link(Ongoing& ongoing, uint32_t from, uint32_t to);
   void apply_links(size_t position, int change);
   void begin_messages(size_t position);
-  void tell_struck_messages();
+  void trace_affected_messages();
   void touch_story(const Ongoing& ongoing);
   bool apply_to_hosts(size_t position);
   bool strike(const Fault& fault, Host& host);

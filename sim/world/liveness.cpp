@@ -86,8 +86,8 @@ void LivenessPhase::complete_healed() {
   }
   // Check whether the undamaged nodes can elect a leader. Usually, it is enough to ask whether they
   // form a quorum. But nodes can disagree about who the members are, so also check whether any
-  // candidate could win (are_able()).
-  if (env_.oracles.are_quorum(whole) || are_able()) {
+  // candidate could win (can_elect_leader()).
+  if (env_.oracles.are_quorum(whole) || can_elect_leader()) {
     // A node that has lost its term and vote can be repaired only with the help of all other nodes.
     // `all` says whether that help is available: every node takes part, and all but one are
     // undamaged.
@@ -179,7 +179,7 @@ void LivenessPhase::see_note(const Host& host, const Note& note) {
   // The simulator may have requested this leadership transfer just before it stopped injecting
   // faults. Remember that, so that we do not report the leader change as a bug.
   if (note.kind == NoteKind::transfer_received && env_.queue.now() < begun_at_ + timeout_max()) {
-    is_old_transfer_ = true;
+    allows_leader_change_ = true;
   }
   if (note.kind != NoteKind::snapshot_piece_received) return;
   // Receiving a piece of a snapshot counts as progress.
@@ -265,7 +265,7 @@ bool LivenessPhase::are_equal() const {
 
 // Returns true if the healed nodes could elect a leader. If they could not, a lack of progress is
 // not a violation.
-bool LivenessPhase::are_able() const {
+bool LivenessPhase::can_elect_leader() const {
   // Look for a candidate that could get the votes of a quorum.
   for (const uint32_t candidate : healed_) {
     if (!env_.hosts[candidate]->has_whole_node()) continue;
@@ -332,7 +332,7 @@ void LivenessPhase::on_deadline() {
       wait_for_work();
       return after_event();
     }
-    if (are_able()) return report_failure();
+    if (can_elect_leader()) return report_failure();
     excused_ = true;
     return set_goal(Goal::kNone);
   }
@@ -355,7 +355,7 @@ void LivenessPhase::on_deadline() {
     return;
   }
   if (has_stayed) return next_goal();
-  if (std::exchange(is_old_transfer_, false)) return set_goal(Goal::kEqual);
+  if (std::exchange(allows_leader_change_, false)) return set_goal(Goal::kEqual);
   env_.oracles.violate(
       "leadership", "the healed nodes replaced their leader",
       fmt::format("n{} led term {}, every node and link was healed, and yet {} election timeouts "

@@ -93,7 +93,7 @@ class LivenessPhase {
   bool has_backlog() const;
   bool give_up_on_left_behind();
   bool are_equal() const;
-  bool are_able() const;
+  bool can_elect_leader() const;
   bool has_better_voter() const;
   void report_failure();
   const Host* leader() const;
@@ -109,7 +109,7 @@ class LivenessPhase {
   // Once the faults are over, a change of leader normally fails the run. But a leadership transfer
   // may still have been under way when the faults ended. If so, this flag is set, and one change is
   // allowed.
-  bool is_old_transfer_ = false;
+  bool allows_leader_change_ = false;
   VirtualTime begun_at_{};
   // The hosts that were brought back up after the faults, and must now recover. Holds host numbers
   // (from 0), sorted.

@@ -22,7 +22,7 @@ enum Aspect : uint64_t {
   kIdle = 5,
   kSeed = 7,
   kRedirect = 8,
-  kManner = 12,
+  kReadKind = 12,
   kKey,
   kSecret,
   kNode,
@@ -168,7 +168,7 @@ std::vector<ClientOperation> SimClients::begun() const {
 ClientOperation::Manner SimClients::draw_manner(const OperationId& id) const {
   const auto& workload = params_.workload();
   const auto one_in = [&](uint64_t what, int64_t share) {
-    return percent(draw(bits(id.lane, id.sequence, kManner), what), share);
+    return percent(draw(bits(id.lane, id.sequence, kReadKind), what), share);
   };
   if (one_in(ClientOperation::KEYED, workload.keyed_percent())) return ClientOperation::KEYED;
   if (one_in(ClientOperation::ASKED, workload.asked_percent())) return ClientOperation::ASKED;
@@ -228,7 +228,7 @@ void SimClients::begin_command(uint32_t number, uint64_t lane_number) {
         number, lane,
         ExecuteOnceRequest{lane.key.key, lane.key.lifetime, request.command, lane.key.origin});
     request.command = {};
-    lane.sent_before = now();
+    lane.originally_sent_at = now();
   }
   client.client->start(now(), lane_number, std::move(request));
 }
@@ -310,7 +310,7 @@ void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
   lane.numbered = {client.kept_session, sequence, first_outstanding};
   send_once(number, lane,
             ExecuteRequest{client.kept_session, sequence, first_outstanding, command_of(lane)});
-  lane.sent_before = now();
+  lane.originally_sent_at = now();
   const Duration restart_max = ms(params_.workload().attempt_timeout_ms());
   const Duration drawn(static_cast<int64_t>(scale(bits(lane.id.lane, lane.id.sequence, kRestart),
                                                   static_cast<uint64_t>(2 * restart_max.count()))));
@@ -374,9 +374,9 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
   // We only want to know whether the cluster can commit. A command that is rejected, say for
-  // overflowing a counter, was still committed to the log. So kRejected is as good as kOk.
-  const bool decided = response.outcome == Outcome::kOk || response.outcome == Outcome::kRejected;
-  if (prober && decided) probe_done_ = true;
+  // overflowing a counter, was still committed to the log. An answer kOk is not enough here,
+  // because it may only have opened a session. flush() sees when the command itself has succeeded.
+  if (prober && response.outcome == Outcome::kRejected) probe_done_ = true;
   // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
   client.client->on_response(now(), node_of(envelope.from), response);
@@ -489,6 +489,8 @@ void SimClients::flush(uint32_t number) {
       record(done, lane);
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
+      } else if (done.outcome == Outcome::kOk) {
+        probe_done_ = true;
       } else if (!has_sessions_ && !probe_done_) {
         // The test command did not get through, so try again with a new command. Do not resend the
         // old one: nodes without sessions might execute it twice, and the simulator would report
@@ -509,10 +511,10 @@ void SimClients::flush(uint32_t number) {
 // client does this only for commands with an idempotency key (ClientOperation::KEYED), and only
 // once. Returns true if it has asked.
 bool SimClients::ask_outcome(const Client::Done& done, SimClient& client, Lane& lane) {
-  const bool asks = lane.operation.manner() == ClientOperation::KEYED && !lane.sent_before &&
+  const bool asks = lane.operation.manner() == ClientOperation::KEYED && !lane.originally_sent_at &&
                     done.outcome == Outcome::kUnknown;
   if (!asks) return false;
-  lane.sent_before = done.first_sent_at;
+  lane.originally_sent_at = done.first_sent_at;
   client.client->start(now(), done.operation_id,
                        Client::Execute{.command = {}, .identity = lane.key});
   return true;
@@ -547,15 +549,16 @@ void SimClients::count(Operation::Status status) {
 
 void SimClients::record(Client::Done& done, Lane& lane) {
   lane.open = false;
-  const std::optional<Time> sent_before = std::exchange(lane.sent_before, {});
-  const std::optional<Time> first_sent_at = sent_before ? sent_before : done.first_sent_at;
+  const std::optional<Time> originally_sent_at = std::exchange(lane.originally_sent_at, {});
+  const std::optional<Time> first_sent_at =
+      originally_sent_at ? originally_sent_at : done.first_sent_at;
   // An operation that was never sent cannot have had any effect. Count it as failed, and leave it
   // out of the history.
   if (!first_sent_at) return count(Operation::Status::kFailed);
   // If the client had already sent this command earlier, that first request may have been executed.
   // So even if the latest request ended with "not applied" or "expired", the outcome is unknown.
-  const bool undecided =
-      sent_before && (done.outcome == Outcome::kNotApplied || done.reason == Reason::kExpired);
+  const bool undecided = originally_sent_at &&
+                         (done.outcome == Outcome::kNotApplied || done.reason == Reason::kExpired);
   count(work_.record(lane.id, lane.operation,
                      {.status = undecided ? Operation::Status::kUnknown : status_of(done),
                       .invoke_ns = first_sent_at->time_since_epoch().count(),
@@ -569,8 +572,9 @@ void SimClients::finish() {
     for (Lane& lane : client.lanes) {
       if (!lane.open) continue;
       const uint64_t operation_id = static_cast<uint64_t>(&lane - client.lanes.data());
-      const std::optional<Time> sent_at =
-          lane.sent_before ? lane.sent_before : client.client->first_sent_at(operation_id);
+      const std::optional<Time> sent_at = lane.originally_sent_at
+                                              ? lane.originally_sent_at
+                                              : client.client->first_sent_at(operation_id);
       lane.open = false;
       // If the client never sent a request for this operation, the operation cannot have had an
       // effect, and need not be recorded.

@@ -118,7 +118,7 @@ class SimClients {
     Client::Execute::Numbered numbered;
     // If an operation needs a second request, such as a retry, this field remembers when the first
     // was sent. The operation may have taken effect any time since then.
-    std::optional<Time> sent_before;
+    std::optional<Time> originally_sent_at;
     // The operations that this simulated client thread must execute, in order. Empty if the run
     // chooses its operations at random.
     std::vector<ClientOperation> given;

@@ -458,9 +458,9 @@ class SimDisk final : public Disk {
   // Scratch space for simulating a crash or a failed sync, kept as a member to avoid allocations.
   // Each pair holds a sector number and the index of an unsynced write that changed this sector.
   std::vector<std::pair<uint64_t, uint32_t>> touched_;
-  // Scratch space for simulating a crash or a failed sync. reached_[i] is how many sectors of the
-  // i-th unsynced write reached the disk.
-  std::vector<uint32_t> reached_;
+  // Scratch space for simulating a crash or a failed sync. surviving_sectors_[i] is how many
+  // sectors of the i-th unsynced write reached the disk.
+  std::vector<uint32_t> surviving_sectors_;
   DiskLosses losses_;
 };
 

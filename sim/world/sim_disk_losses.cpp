@@ -76,7 +76,7 @@ void SimDisk::settle(File& file, uint64_t covered) {
     if (survivors > 0) size = file.dirty[survivors - 1].size_after;
   }
   file.media.resize(size_most);
-  reached_.assign(count, 0);
+  surviving_sectors_.assign(count, 0);
   std::sort(touched_.begin(), touched_.end());
   for (size_t begin = 0, end = 0; begin < touched_.size(); begin = end) {
     const uint64_t sector = touched_[begin].first;
@@ -84,7 +84,7 @@ void SimDisk::settle(File& file, uint64_t covered) {
     const uint64_t survivors = draw_count(DiskAspect::kCrashSector, sector, end - begin);
     for (size_t i = begin; i < begin + survivors; ++i) {
       apply_sector(file, file.dirty[touched_[i].second], sector);
-      if (sector * kSectorBytes < size) ++reached_[touched_[i].second];
+      if (sector * kSectorBytes < size) ++surviving_sectors_[touched_[i].second];
     }
   }
   file.media.resize(size);
@@ -94,16 +94,16 @@ void SimDisk::settle(File& file, uint64_t covered) {
 
 // Updates the statistics on lost and partly lost writes after a crash or a failed sync. Looks only
 // at the file's first `count` unsynced changes.
-// REQUIRES: reached_[i] says how many sectors of the change file.dirty[i] survived.
+// REQUIRES: surviving_sectors_[i] says how many sectors of the change file.dirty[i] survived.
 void SimDisk::count_losses(const File& file, size_t count) {
   for (size_t i = 0; i < count; ++i) {
     const Dirty& dirty = file.dirty[i];
     if (!dirty.is_write || dirty.bytes == 0) continue;
     const uint64_t sectors =
         (dirty.offset + dirty.bytes - 1) / kSectorBytes - dirty.offset / kSectorBytes + 1;
-    if (reached_[i] == 0) {
+    if (surviving_sectors_[i] == 0) {
       ++losses_.writes_lost;
-    } else if (reached_[i] < sectors) {
+    } else if (surviving_sectors_[i] < sectors) {
       ++losses_.writes_torn;
     }
   }

@@ -11,6 +11,7 @@ import contextlib
 import json
 import os
 import pathlib
+import signal
 import socket
 import struct
 import subprocess
@@ -191,6 +192,20 @@ def test_one_address_cannot_take_all_sessions():
         expect(status["sessions_refused"] >= 6, f"{status}")
         expect(status["sessions_per_address_max"] == 20, f"{status}")
         expect("session refused address=127.0.0.1:" in cluster.log(leader), "no address")
+
+
+def test_urgent_data_does_not_stall_a_connection():
+    # A read stops at TCP's "urgent" byte, even if more data follows. The node must read again. It
+    # is paused while the client sends, so that it finds all the data waiting at once.
+    with Cluster(BIN, flags=FAST, redis=True) as cluster:
+        with connect(cluster.redis_ports[1]) as client:
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            os.kill(cluster.pids()[1], signal.SIGSTOP)
+            client.sendall(b"PI")
+            client.sendall(b"!", socket.MSG_OOB)
+            client.sendall(b"NG\r\n")
+            os.kill(cluster.pids()[1], signal.SIGCONT)
+            expect(client.recv(100) == b"+PONG\r\n", "the command is answered")
 
 
 def test_strangers_leave_the_redis_ports_their_sessions():

@@ -48,7 +48,7 @@ class Actor {
  public:
   explicit Actor(uint32_t node, int64_t lease_ms = 0)
       : params_(params_with(lease_ms)), network_(1, params_.network(), 0, 3, 1, kGroup, queue_) {
-    host_ = std::make_unique<TallyHost>(env_, node - 1, its_own_);
+    host_ = std::make_unique<TallyHost>(env_, node - 1, unused_oracles_);
     host_->start();
   }
 
@@ -201,7 +201,7 @@ class Actor {
   SimNetwork network_;
   // Exists only because the constructor of TallyHost requires a TallyOracles object. The object
   // under test is a different one, OraclesTest::judge_.
-  TallyOracles its_own_{calm_params()};
+  TallyOracles unused_oracles_{calm_params()};
   const std::unique_ptr<Workload> workload_ = make_workload(1, params_);
   const HostEnv env_{1, params_, queue_, network_, *workload_};
   std::unique_ptr<TallyHost> host_;

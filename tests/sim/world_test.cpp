@@ -708,6 +708,16 @@ TEST(Damage, AnOldCopyIsRepaired) {
   EXPECT_EQ(seen(result, NoteKind::repair_complete), 1u);
 }
 
+TEST(Damage, ANodeRestartsEvenIfItsOldCopyIsGone) {
+  const RunResult result =
+      run(small(fault("kind: OLD_COPY target { node: 2 } duration_ms: 600", "at_ms: 400") +
+                fault("kind: NEW_DISK target { node: 2 }", "at_ms: 700") +
+                fault("kind: KILL target { node: 2 } duration_ms: 10", "at_ms: 1200")));
+  expect_ok(result);
+  EXPECT_EQ(result.faults_fired[NEW_DISK], 1u);
+  EXPECT_EQ(result.faults_fired[KILL], 1u) << "only a running node can be killed";
+}
+
 // The node does not notice that its disk has lost a write. But the leader notices that entries are
 // missing.
 TEST(Damage, ALostWriteIsNoticedByTheLeader) {

@@ -574,7 +574,7 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
     return recovered.message;
   };
   const uint64_t in_first = ends_in(1).size();
-  const uint64_t in_two = in_first + ends_in(2).size();
+  const uint64_t last_index_of_second = in_first + ends_in(2).size();
   EXPECT_TRUE(message_with(1, 0).starts_with("wal-0000000000000001 offset 0, at index 1: "));
   EXPECT_TRUE(message_with(2, 0).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at index {}: ", in_first + 1)))
@@ -582,7 +582,7 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
   // Remove log file 1 and damage the header of file 2. Recovery now cannot tell at which index file
   // 2 begins. So the error message can only give an upper bound: the last index in file 2.
   EXPECT_TRUE(message_with(2, 1).starts_with(
-      fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", in_two)))
+      fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", last_index_of_second)))
       << message_with(2, 1);
 }
 

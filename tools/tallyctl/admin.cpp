@@ -167,7 +167,7 @@ std::string priority_text(uint64_t id, const std::vector<NodeAnswer>& answers) {
 }
 
 // The result of asking one node to take a snapshot.
-struct Shot {
+struct SnapshotResult {
   NodeId node;
   std::string address;
   // Whether the node has taken the snapshot: "ok" if it has, "not_applied" if it has not, or
@@ -177,7 +177,7 @@ struct Shot {
   uint64_t snapshot_index = 0;
 };
 
-void print_shot(const ClusterFlags& flags, const Shot& shot) {
+void print_shot(const ClusterFlags& flags, const SnapshotResult& shot) {
   if (!flags.json) {
     fmt::print("node {}: {}\n", shot.node.value(), shot.text);
     return;
@@ -188,12 +188,13 @@ void print_shot(const ClusterFlags& flags, const Shot& shot) {
              json_string(shot.text), shot.node.value());
 }
 
-// Decides which nodes must be asked to take a snapshot. Returns one result (a Shot) per node. If a
-// node need not be asked, its `outcome` is already filled in. Otherwise, `outcome` is left empty.
-std::vector<Shot> find_what_is_new(const std::vector<NodeAnswer>& answers) {
-  std::vector<Shot> shots;
+// Decides which nodes must be asked to take a snapshot. Returns one result (a SnapshotResult) per
+// node. If a node need not be asked, its `outcome` is already filled in. Otherwise, `outcome` is
+// left empty.
+std::vector<SnapshotResult> find_what_is_new(const std::vector<NodeAnswer>& answers) {
+  std::vector<SnapshotResult> shots;
   for (const NodeAnswer& answer : answers) {
-    Shot& shot = shots.emplace_back();
+    SnapshotResult& shot = shots.emplace_back();
     const net::Status& status = answer.message.status();
     shot.node = answer.id;
     shot.address = answer.address;
@@ -212,18 +213,18 @@ std::vector<Shot> find_what_is_new(const std::vector<NodeAnswer>& answers) {
 
 // Returns a copy of `cluster` with only the nodes whose snapshot has neither succeeded nor failed
 // yet. `shots` holds each node's result so far.
-Cluster undecided(const Cluster& cluster, const std::vector<Shot>& shots) {
+Cluster undecided(const Cluster& cluster, const std::vector<SnapshotResult>& shots) {
   Cluster rest = cluster;
   rest.nodes.clear();
-  for (const Shot& shot : shots) {
+  for (const SnapshotResult& shot : shots) {
     if (shot.outcome.empty()) rest.nodes.push_back({shot.node, shot.address});
   }
   return rest;
 }
 
-Shot& shot_of(std::vector<Shot>& shots, NodeId node) {
+SnapshotResult& shot_of(std::vector<SnapshotResult>& shots, NodeId node) {
   return *std::find_if(shots.begin(), shots.end(),
-                       [&](const Shot& shot) { return shot.node == node; });
+                       [&](const SnapshotResult& shot) { return shot.node == node; });
 }
 
 }  // namespace
@@ -456,14 +457,14 @@ int snapshot_command(const ClusterFlags& flags, const Cluster& cluster) {
     fmt::print(stderr, "tallyctl: {}\n", kPeersMissing);
     return kExitUsage;
   }
-  std::vector<Shot> shots = find_what_is_new(before);
+  std::vector<SnapshotResult> shots = find_what_is_new(before);
   net::NetMessage question;
   question.mutable_snapshot();
   Cluster rest = undecided(cluster, shots);
   int exit = refusals(before).empty() ? kExitDone : kExitUsage;
   for (const NodeAnswer& answer : ask_nodes(rest, question, left_until(until))) {
     const net::CommandReply& reply = answer.message.command_reply();
-    Shot& shot = shot_of(shots, answer.id);
+    SnapshotResult& shot = shot_of(shots, answer.id);
     shot.text = answer.error.empty() ? reply.error() : answer.error;
     if (!shot.text.empty()) shot.outcome = "not_applied";
     if (reply.forbidden()) exit = kExitUsage;
@@ -471,7 +472,7 @@ int snapshot_command(const ClusterFlags& flags, const Cluster& cluster) {
   for (rest = undecided(cluster, shots); !rest.nodes.empty() && monotonic_now() < until;
        rest = undecided(cluster, shots)) {
     for (const NodeAnswer& answer : ask_status(rest, std::min(left_until(until), kPollTimeout))) {
-      Shot& shot = shot_of(shots, answer.id);
+      SnapshotResult& shot = shot_of(shots, answer.id);
       if (answer.message.status().snapshot_index() <= shot.snapshot_index) continue;
       shot.snapshot_index = answer.message.status().snapshot_index();
       shot.outcome = "ok";
@@ -479,7 +480,7 @@ int snapshot_command(const ClusterFlags& flags, const Cluster& cluster) {
     }
     sleep_for(std::min(left_until(until), kPollInterval));
   }
-  for (Shot& shot : shots) {
+  for (SnapshotResult& shot : shots) {
     if (shot.outcome.empty()) {
       shot.outcome = "unknown";
       shot.text =

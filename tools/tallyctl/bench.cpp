@@ -115,7 +115,7 @@ class Bench {
   uint64_t due_count(Time until) const;
   Time due_at(uint64_t number) const;
   void begin_due(Time now);
-  void begin_held(Load& load, Time now);
+  void fill_free_slots(Load& load, Time now);
   void begin(Load& load, size_t slot, Time due, Time now);
   void on_done(Load& load, const Client::Done& done, Time now);
   void record(const Slot& slot, const Client::Done& done, Time now);
@@ -275,14 +275,14 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
     idle_.emplace_back(&load, done.operation_id);
   } else {
     load.held.push_back(done.operation_id);
-    begin_held(load, now);
+    fill_free_slots(load, now);
   }
 }
 
 // Without --rate, each client keeps as many operations in flight as it can. This function starts
 // new operations for one client (`load`), to replace those that have finished. Not used with
 // --rate.
-void Bench::begin_held(Load& load, Time now) {
+void Bench::fill_free_slots(Load& load, Time now) {
   // has_room() can be false even if few requests are in flight. For example, while request 1 is
   // unanswered, the client may send requests up to number 64 (kSessionWindow). Request 65 must wait
   // for that answer.

@@ -262,7 +262,7 @@ class Sweep {
 
   // Outputs one line of JSON: to stdout if --json is set, and to sweep.json (written later) if
   // there is an output directory.
-  void tell_programs(const std::string& line) {
+  void output_json_line(const std::string& line) {
     if (options_.json) fmt::print("{}", line);
     if (!options_.out_directory.empty()) record_ += line;
   }
@@ -278,7 +278,7 @@ class Sweep {
                           json_string(violation.oracle), json_string(violation.message),
                           violation.event, json_string(fingerprint(violation)))
             : "null";
-    tell_programs(fmt::format(
+    output_json_line(fmt::format(
         R"({{"verdict":"{}","seed":{},"events":{},"violation":{},"reason":{},"replay":{}}})"
         "\n",
         report.verdict(), seed, report.events(), json,
@@ -408,7 +408,7 @@ class Sweep {
         options_.shard.empty() ? "null"
                                : fmt::format(R"({{"part":"{}","of":[{},{}]}})", options_.shard,
                                              options_.whole_first_seed, options_.whole_last_seed);
-    tell_programs(fmt::format(
+    output_json_line(fmt::format(
         R"({{"swept":{{"flags":{},"range":[{},{}],"shard":{}}},)"
         R"("seeds":{},"ok":{},"violations":{},"vacuous":{},"undecided":{},"events":{},)"
         R"("events_median":{},"wall_ns":{},"cpu_ns":{},"seen":{{{}}},"never_seen":[{}],)"
@@ -463,7 +463,7 @@ class Sweep {
   // For each pair of fault kinds, such as "crash+partition", the number of runs in which faults of
   // both kinds were active at the same time.
   std::map<std::string, uint64_t> coincided_;
-  std::string record_;  // see tell_programs()
+  std::string record_;  // see output_json_line()
 };
 
 }  // namespace
