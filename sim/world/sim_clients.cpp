@@ -373,10 +373,11 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // We only want to know whether the cluster can commit. A command that is rejected, say for
-  // overflowing a counter, was still committed to the log. An answer kOk is not enough here,
-  // because it may only have opened a session. flush() sees when the command itself has succeeded.
-  if (prober && response.outcome == Outcome::kRejected) probe_done_ = true;
+  // The test command does not have to succeed. If it overflows a counter, or its session has
+  // expired, the nodes have still committed it.
+  const bool refused =
+      response.outcome == Outcome::kRejected || response.reason == Reason::kExpired;
+  if (prober && refused) probe_done_ = true;
   // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
   client.client->on_response(now(), node_of(envelope.from), response);
@@ -490,6 +491,8 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (done.outcome == Outcome::kOk) {
+        // The test command has succeeded. Opening a session is not enough, because a broken leader
+        // might open sessions but drop all commands.
         probe_done_ = true;
       } else if (!has_sessions_ && !probe_done_) {
         // The test command did not get through, so try again with a new command. Do not resend the

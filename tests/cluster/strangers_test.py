@@ -198,6 +198,7 @@ def test_urgent_data_does_not_stall_a_connection():
     # A read stops at TCP's "urgent" byte, even if more data follows. The node must read again. It
     # is paused while the client sends, so that it finds all the data waiting at once.
     with Cluster(BIN, flags=FAST, redis=True) as cluster:
+        cluster.wait_leader()
         with connect(cluster.redis_ports[1]) as client:
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             os.kill(cluster.pids()[1], signal.SIGSTOP)

@@ -709,10 +709,10 @@ TEST(Damage, AnOldCopyIsRepaired) {
 }
 
 TEST(Damage, ANodeRestartsEvenIfItsOldCopyIsGone) {
-  const RunResult result =
-      run(small(fault("kind: OLD_COPY target { node: 2 } duration_ms: 600", "at_ms: 400") +
-                fault("kind: NEW_DISK target { node: 2 }", "at_ms: 700") +
-                fault("kind: KILL target { node: 2 } duration_ms: 10", "at_ms: 1200")));
+  const RunResult result = run(small(
+      fault("kind: OLD_COPY target { node: 2 } duration_ms: 600", "at_ms: 400") +
+      fault("kind: NEW_DISK target { node: 2 } period_ms: 50 duration_ms: 100", "at_ms: 700") +
+      fault("kind: KILL target { node: 2 } duration_ms: 10", "at_ms: 1200")));
   expect_ok(result);
   EXPECT_EQ(result.faults_fired[NEW_DISK], 1u);
   EXPECT_EQ(result.faults_fired[KILL], 1u) << "only a running node can be killed";
