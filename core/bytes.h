@@ -71,8 +71,8 @@ class Bytes {
   struct Block {
     uint32_t references;
   };
-  // Values of up to this many bytes share memory blocks, so that a small log entry needs no
-  // allocation of its own.
+  // The size limit, in bytes, for a "small" value. Small values share memory blocks, which saves
+  // allocations.
 #ifdef TALLY_SANITIZED
   // In a sanitizer build, give every Bytes object its own allocation, so that the sanitizer can
   // detect out-of-bounds accesses.

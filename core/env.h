@@ -104,12 +104,10 @@ class Disk {
   // read.
   virtual DiskStatus read(std::string_view file, uint64_t offset, size_t length,
                           std::string& out) = 0;
-  // Locks the directory against other processes for as long as this object exists. Returns false if
-  // another process holds the lock, or on an error.
-  //
-  // Also syncs the directory and all its files, because the previous process may have died before
-  // syncing its last writes. This process will read that data and rely on it, so a power failure
-  // must not remove it.
+  // Gives this process exclusive use of the directory until this object is destroyed. Returns false
+  // if the directory is in use, or on an error.
+  // Also syncs the directory and its files, so that everything we read from them will survive a
+  // power failure.
   virtual bool lock() = 0;
 
   // ---- Asynchronous functions. They report to DiskClient::on_disk_done().

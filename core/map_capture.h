@@ -30,8 +30,8 @@ class MapCapture {
   // old value is saved. Pass the current value, or null if the element does not exist.
   void keep(KeyView key, const Value* value) {
     is_next_known_ = false;
-    // read() visits the keys in order, and needs their original values. If it has already passed
-    // this key, or the original value is already saved, there is nothing to do.
+    // This element is about to change, so we normally save a copy for read() to return later. Skip
+    // that if read() has already returned the element, or if we already have a copy.
     const bool was_read = last_ && key <= KeyView(*last_);
     if (was_read || before_.find(key) != before_.end()) return;
     before_.emplace(key, value == nullptr ? std::nullopt : std::optional<Value>(*value));
@@ -65,8 +65,8 @@ class MapCapture {
   using KeptKey = std::conditional_t<std::is_same_v<Key, std::string>, std::pmr::string, Key>;
 
   const Map& map_;
-  // The element of `map_` that read() returns next. If is_next_known_ is false, the map may have
-  // changed, and the element must be looked up again.
+  // Points to the next element to read. Any change to the map may invalidate this iterator, so use
+  // it only while `is_next_known_` is true.
   typename Map::const_iterator next_;
   bool is_next_known_ = true;
   // The key of the last element that read() has returned. Empty if read() has not returned any

@@ -61,7 +61,8 @@ inline void put_bits(const Bits128& bits, std::string& out) {
 // the first value that is not valid, ok() returns false, and all further values are 0 or empty.
 class PackedReader {
  public:
-  // `bytes` must stay valid as long as the reader and the texts that it returns are in use.
+  // The reader does not copy its input. The strings that it returns point into `bytes`. So keep
+  // `bytes` alive while you use the reader or those strings.
   explicit PackedReader(std::string_view bytes) : rest_(bytes) {}
 
   uint64_t number() {

@@ -85,7 +85,7 @@ class Dump {
 
   const std::string_view bytes_;
   Identity& owner_;
-  // The id of the data directory, or 0 if no file has revealed it yet.
+  // The data directory's id, or 0 if it is not known yet.
   uint64_t directory_id_;
   // The number in the name of a segment file. 0 if this is another kind of file.
   const uint64_t number_;

@@ -1,6 +1,5 @@
-// Prints a storage file as text, for investigating damage. Accepts any bytes, and flags bad
-// records, even harmless ones left by a crash. Hides session secrets, so that nobody can take over
-// a session.
+// Dumps a storage file as readable text, to help debug corrupted files. Invalid records are marked.
+// Session secrets are left out for security.
 #pragma once
 
 #include <string>

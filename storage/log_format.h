@@ -59,9 +59,8 @@ struct SegmentHeader {
 // The first record of a batch (type kBatch). A batch is a group of records that the node writes to
 // its log together. It is atomic: after a crash, recovery uses all of its records or none of them.
 struct BatchHeader {
-  // The position in the log at which this header was meant to be written. A faulty disk can write a
-  // sector to the wrong place. So recovery accepts a header only if it finds the header at this
-  // position.
+  // A faulty disk can write data to the wrong place. To detect this, each header stores its own
+  // position in the log. Recovery rejects a header that it finds anywhere else.
   LogPosition own;
   // A client could send a command that looks like a header, to fool recovery. So every real header
   // contains the id of the data directory, which clients do not know.
@@ -74,9 +73,9 @@ struct BatchHeader {
   // The node's term and vote after this batch of records. Every batch header repeats them, even if
   // they have not changed, so the newest header always has the current values.
   HardState hard_state;
-  // The batch's serial number, starting at 1. It never restarts, even if the node replaces a
-  // damaged log. Other nodes remember the number, so if it goes backwards, they can tell that this
-  // node was restored from an old backup.
+  // A node numbers its log writes 1, 2, 3 and so on, and never starts over, even with a new log.
+  // Its peers remember the latest number. If the number ever drops, they know that the node was
+  // restored from an old backup.
   uint64_t number = 0;
 };
 

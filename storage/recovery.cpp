@@ -208,8 +208,8 @@ void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64
   newest_hard_state_ = hard_state;
 }
 
-// Reports damage and returns false if the disk had a read error in the current log. Errors in
-// obsolete files, which are no longer part of the log, are ignored.
+// Returns true if there were no disk read errors in the log files that are still in use. Otherwise,
+// marks the log as damaged.
 bool LogRecovery::check_readable() {
   for (const LogPosition& place : unreadable_) {
     if (place.segment < files_[first_].number) continue;
@@ -242,9 +242,9 @@ void LogRecovery::prepare_repair(LogTail& tail) {
     claim_ = {};
     collect_claims(file, 0);
   }
-  // The node reads its last vote from the newest valid header in the log. The vote is lost if there
-  // is no such header. It also counts as lost if the damage may have destroyed a later header,
-  // because that header could have held a later vote.
+  // The node stores its votes in the log. If the end of the log is missing or unreadable, the last
+  // vote that we found may be out of date. The following checks set `lost` in that case, or if we
+  // found no vote at all.
   bool lost = newest_ == LogPosition{} || newest_batch_ < known_batch_;
   for (const SegmentFile& file : files_) {
     lost = lost || (file.shortened && file.number >= newest_.segment);
@@ -294,8 +294,8 @@ std::string LogRecovery::index_before(uint64_t segment) {
     if (files_[i].number < segment) chain_.push_back(i);
     if (files_[i].number > segment && next == nullptr) next = &files_[i];
   }
-  // We want to report the log index at which the damaged segment begins, but we cannot trust its
-  // header. So replay the earlier segments and see where they end.
+  // The error message should say at which log index the damage begins. To find out, read the intact
+  // log files that come before the damaged one.
   for (size_t i = 0; i < chain_.size() && replay_segment(i);) ++i;
   if (!chain_.empty() || segment == 1) {
     return fmt::format("at index {}", last_.index.value() + 1);

@@ -33,11 +33,10 @@ struct LogTail {
   // The position just after the last complete and valid write to the log. {0, 0} if the log has no
   // file yet.
   LogPosition end;
-  // How many bytes the log's last file can hold in total. It is 0 if there is no such file, or if
-  // it ends with a half-finished write. The node then starts a new file.
+  // The node starts a new log file when the current one would exceed this many bytes. Recovery sets
+  // this to 0 to force a new file right away.
   uint64_t capacity = 0;
-  // The number of the newest segment file, not counting an unused file that was created in advance
-  // (see `has_spare`).
+  // The number of the newest log file. A preallocated file that is still unused does not count.
   uint64_t last_number = 0;
   // One segment of the log: its number, and the index of the last log entry before this segment.
   struct Begun {
@@ -59,19 +58,19 @@ struct LogTail {
   // True if recovery found a spare file: the next log file, already filled with zeros but not used
   // yet.
   bool has_spare = false;
-  // True if the log is damaged. The next write then begins a new log in a new file.
+  // True if the log is damaged, so the next write must start a fresh log instead of appending to
+  // the old one.
   bool repair_owed = false;
   // A node replaces a damaged log with a new one, but keeps the old files until the repair is
   // complete. These are the numbers of the old files.
   std::vector<uint64_t> obsolete;
 };
 
-// Reads and verifies the log at start-up. Blocks until done.
-// - `expected`: this node's identity, which the log must match.
+// Loads the log at startup and checks it for damage. This call blocks.
+// - `expected`: the node that must own the log.
 // - `segment_bytes`: the size of a new log file.
-// - `known_batch`: the serial number of a past write. If the log ends before that write, it has
-//   lost data.
-// - `tail`: set to the end of the log, for appending.
+// - `known_batch`: how many writes the node is known to have made. Used to detect lost writes.
+// - `tail`: receives the position at which to append.
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 

@@ -54,8 +54,9 @@ bool SegmentFiles::open_next(const LogPosition& log_end) {
   return true;
 }
 
-// The spare segment is created under a temporary name, filled with zeros, synced and renamed. Then
-// the directory is synced.
+// The node creates its next log file, the spare, ahead of time. The steps are: create a temporary
+// file, fill it with zeros, sync it, rename it, and sync the directory. This function starts or
+// resumes that work.
 void SegmentFiles::prepare_spare(const LogPosition& log_end) {
   if (spare_ == Spare::kNone) {
     create_spare();
@@ -109,8 +110,7 @@ void SegmentFiles::maybe_remove() {
     const bool free = begun_.size() >= 2 && begun_[1].last_before <= released_ &&
                       begun_[1].number <= open_number_;
     if (!free) return;
-    // A crash can leave behind a file that never became part of the log. Such a file must be
-    // removed too. So always pick the oldest file on disk, whether or not it belongs to the log.
+    // The oldest log file on disk holds no entries that we still need, so remove it.
     removing_ = Removing::kOldest;
   }
   disk_.remove(removing_name(), kRemove);
@@ -127,9 +127,8 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
     disk_.truncate(spare_name_, 0, kTruncate);
     return Result::kNothing;
   }
-  // If one of these calls fails on a full disk, we can retry later, because the file holds no log
-  // data yet. Syncs are deliberately not in this list: after a failed sync, the operating system
-  // may have discarded the data, so a retry is never safe.
+  // These operations can safely be retried if the disk was full. Syncs are excluded, because a
+  // failed sync may already have lost the data.
   const bool can_repeat =
       token == kCreate || token == kTruncate || token == kFill || token == kRename;
   if (status == DiskStatus::kNoSpace && can_repeat) {

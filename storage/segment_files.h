@@ -48,11 +48,11 @@ class SegmentFiles {
   // Records that the log entries up to `base` are no longer needed. maybe_remove() can then remove
   // the segments that contain only such entries.
   void release(LogIndex base) { released_ = std::max(released_, base); }
-  // Returns true if the files of an old, damaged log still exist. They must stay until this node
-  // has been repaired.
+  // When a node finds its log damaged, it starts a new one. It keeps the old files until it has
+  // fetched the lost entries from the leader. This function returns true while those files exist.
   bool has_obsolete() const { return !obsolete_.empty(); }
-  // Removes one log file that is no longer needed, if there is one. The removal is durable when
-  // on_disk_done() returns kRemoved.
+  // Starts deleting one log file that is no longer needed, if there is any. on_disk_done() returns
+  // kRemoved once the deletion is durable.
   void maybe_remove();
 
   // ---- A full disk
@@ -145,9 +145,8 @@ class SegmentFiles {
   uint64_t first_number_ = 1;
   // Entries up to this index are no longer needed, so their segments may be removed.
   LogIndex released_;
-  // When a node finds its log damaged, it begins a new log, and the leader sends it the lost
-  // entries. These are the numbers of the damaged log's files. The files are removed when all lost
-  // entries have arrived.
+  // The numbers of the files left over from a damaged log. We delete these files once the leader
+  // has sent us the lost entries again.
   std::deque<uint64_t> obsolete_;
   Removing removing_ = Removing::kNothing;
 };

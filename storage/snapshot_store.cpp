@@ -322,9 +322,8 @@ void SnapshotStore::read_back() {
                    token_for(Step::kReadBack));
 }
 
-// Checks one record that was read back from the new snapshot file. Returns true if the record is
-// undamaged, and has the expected number and hash. At the last record, the function also checks the
-// hash of the whole snapshot.
+// After writing a snapshot, we read it back to verify it. Returns true if the record just read
+// matches what we wrote.
 bool SnapshotStore::is_as_written() {
   RecordView record;
   size_t consumed = 0;
@@ -377,8 +376,8 @@ void SnapshotStore::on_read(DiskToken token, DiskStatus status) {
   std::string data(whole ? record.payload : std::string_view());
   const SnapshotId id = found->id;
   const uint64_t piece = found->piece;
-  // A token of 0 marks a finished element of reads_. Elements are removed only from the front, so
-  // one that finishes early stays until all elements before it have finished, too.
+  // Mark this read as finished by setting its token to 0. Then remove all finished reads from the
+  // front of the queue.
   found->token = 0;
   while (!reads_.empty() && reads_.front().token == 0) reads_.pop_front();
   client_->on_snapshot_read(id, piece, std::move(data));

@@ -68,8 +68,8 @@ class SnapshotStore {
   // owns the directory. `client` is notified whenever a write or a read has finished.
   void start(const Identity& identity, StorageClient* client);
 
-  // These functions do the work of Storage::begin_snapshot(), write_piece(), finish_snapshot(),
-  // snapshot() and read_piece(), which are described in core/node/storage.h.
+  // These functions implement the snapshot methods of the Storage interface. See
+  // core/node/storage.h for their documentation.
   void begin(const EntryMark& last);
   void write_piece(std::string_view piece);
   void finish();

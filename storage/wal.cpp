@@ -264,8 +264,8 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
   on_log_done(token);
 }
 
-// Called when a disk call that manages the log's segment files has finished, such as a call that
-// prepares or removes a file.
+// Handles the completion of background work on the log's files, such as preallocating the next file
+// or deleting an old one.
 void Wal::on_segment_done(DiskToken token, DiskStatus status) {
   switch (segments_.on_disk_done(token, status, end_)) {
     case SegmentFiles::Result::kNothing: return;

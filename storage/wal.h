@@ -120,8 +120,8 @@ class Wal final : public Storage, private DiskClient {
   std::optional<EntryMark> reset_of(const StorageWrite& write);
   void write_part();
   void maybe_remove_segment();
-  // Returns true if the write in flight must go into the next log file (segment), and is waiting
-  // for that file to be created and opened.
+  // When a log file (segment) is full, a write must continue in the next one. That file may not be
+  // ready yet. This function returns true while the write is waiting for it.
   bool waits_for_segment() const {
     return busy_ && parts_[part_].at.segment != segments_.open_number();
   }
@@ -151,8 +151,8 @@ class Wal final : public Storage, private DiskClient {
   HardState hard_state_;
   uint64_t last_batch_ = 0;  // the number of the newest batch
   EntryMark last_;           // the newest entry
-  // A pending reset of the log. For example, entry 100 means that the next write must discard the
-  // log and continue at entry 101. Set at startup if the log does not match the snapshot.
+  // At startup, the snapshot may end at entry 100 while the log ends at entry 80. We then store
+  // entry 100 here. It tells the next write to discard the log and continue at 101.
   std::optional<EntryMark> reset_owed_;
   // The position of the next batch.
   LogPosition end_;

@@ -36,8 +36,7 @@ TALLYSIM = str(BIN / "tallysim")
 
 OK, VIOLATION, USAGE, ENVIRONMENT, UNDECIDED = range(5)
 
-# Options that keep a simulated run short (about 20 ms). A test also expects to see exactly these
-# options in the replay command that tallysim prints.
+# Pass these options to tallysim to keep a run short (about 20 ms).
 SMALL = ["--set", "workload.names=3"]
 # Limits a run to 1000 events, which is too few for any run to finish. So the simulator reports
 # every run as a violation of the kind `hang`.

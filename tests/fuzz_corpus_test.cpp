@@ -39,16 +39,16 @@ int run_corpus(const std::string& what, int (*fuzz)(const uint8_t*, size_t)) {
     SCOPED_TRACE(file.path());
     std::ifstream in(file.path(), std::ios::binary);
     const std::string bytes{std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
-    // If the input reveals an error, a CHECK fails or a sanitizer reports it.
+    // Run the fuzz target on this file. A bug shows up as a crash (a failed CHECK or a sanitizer
+    // report), not in the return value.
     EXPECT_EQ(fuzz(reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size()), 0);
     ++count;
   }
   return count;
 }
 
-// Each test below replays the saved inputs of one fuzzer. The fuzzer for damaged data directories
-// is missing here, because recovery_fuzz_test.cpp runs its inputs, along with random variations of
-// them.
+// Regression tests: run each fuzzer on its saved inputs. (For the fuzzer that damages data
+// directories, see recovery_fuzz_test.cpp.)
 TEST(FuzzCorpus, Frames) { EXPECT_GE(run_corpus("frame", fuzz_frame), 5); }
 TEST(FuzzCorpus, ConfigurationFiles) { EXPECT_GE(run_corpus("config", fuzz_config), 2); }
 TEST(FuzzCorpus, RedisCommands) { EXPECT_GE(run_corpus("resp", fuzz_resp), 5); }

@@ -496,8 +496,7 @@ class Page(unittest.TestCase):
         self.assertIn(link.split(" ms")[0], self.browser.text("#details"))
 
     def test_shows_the_logs(self):
-        # Find the first increment in the trace that does not share its log entry with other
-        # commands.
+        # Find the first log entry in the trace that contains a single increment and nothing else.
         command, index = re.search(
             r"n\d +(increment c\d by \d+) \([^+\n]*-> proposes entry (\d+)$", self.trace,
             re.M).groups()

@@ -26,8 +26,8 @@ bool add_files_of(const fs::path& directory, std::vector<fs::path>& files) {
     const std::string name = at->path().filename().string();
     if (segment_number(name) || name.starts_with("snapshot-")) found.push_back(at->path());
   }
-  // Put the log files before the snapshots. dump_file() learns from the first file which node owns
-  // the directory, and a log file shows this more reliably than a snapshot.
+  // Sort by name, but with log files first, because they are the most reliable source for the id of
+  // the node that owns this directory.
   std::sort(found.begin(), found.end(), [](const fs::path& a, const fs::path& b) {
     const bool log = segment_number(a.filename().string()).has_value();
     const bool other = segment_number(b.filename().string()).has_value();

@@ -95,8 +95,8 @@ std::string take(const Flags& flags, ServerOptions& options) {
 // needs them for connections to other nodes, for new connections whose handshake is not complete,
 // for the metrics port, and for log files.
 constexpr size_t kOwnDescriptors = 320;
-// The number of file descriptors that are reserved for the data directory of each additional Raft
-// group. kOwnDescriptors already covers the first group.
+// A process can run several Raft groups, and each group opens its own files. So reserve this many
+// extra file descriptors for every group after the first.
 constexpr size_t kGroupDescriptors = 20;
 
 size_t own_descriptors(const ServerOptions& options) {

@@ -199,7 +199,7 @@ void add_run_flags(CLI::App& command, RunOptions& options) {
   command.add_flag("--json", options.json, "Print JSON, one object on each line");
 }
 
-// Returns the command-line flags with which another tallysim program can repeat this run.
+// Returns the command-line flags that reproduce this simulation, such as {"--seed=4"}.
 std::vector<std::string> run_arguments(const RunOptions& run, bool seed_given) {
   std::vector<std::string> arguments;
   if (seed_given) arguments.push_back(fmt::format("--seed={}", run.seed));

@@ -1,11 +1,10 @@
-// simulate() is a complete simulator program: it searches for bugs in simulated clusters, and helps
-// you to understand the runs that fail. With a few lines, you can make such a program for a state
-// machine of your own:
+// Use simulate() to test your own state machine in simulated clusters. It searches for bugs, and
+// helps you to understand the runs that fail. This is all the main() that you need:
 //
-//     int main(int argc, char** argv) {
-//       return tally::simulate(argc, argv, Locks(),
-//                              {.command = draw_command, .query = draw_query});
-//     }
+// int main(int argc, char** argv) {
+// return tally::simulate(argc, argv, Locks(),
+// {.command = draw_command, .query = draw_query});
+// }
 //
 // docs/library.md shows a complete example.
 #pragma once
@@ -22,8 +21,8 @@ namespace tally {
 int simulate(int argc, char** argv, const StateMachine& machine,
              const sim::SimpleWorkload& workload);
 
-// The main function of tallysim, which simulates Tally's built-in counters. It has an extra
-// subcommand, `check`, that verifies recorded requests and answers. Returns the exit code.
+// Runs the simulator with Tally's built-in state machine (counters), and returns the exit code.
+// This is the main function of tallysim.
 int simulate(int argc, char** argv);
 
 // Runs the simulator's command line for a replicated system other than Tally, and returns the exit

@@ -62,8 +62,8 @@ typedef struct tally_workload {
 // main() with the command line. Returns the exit code.
 int tally_serve(int argc, char** argv, const tally_machine* machine);
 
-// Simulates clusters that replicate this state machine and tries to break them, just like the
-// program `tallysim`. Call it from main() with the command line. Returns the exit code.
+// Searches for bugs by running your state machine in simulated clusters. Call it from main(), and
+// return its result as the exit code.
 int tally_simulate(int argc, char** argv, const tally_machine* machine,
                    const tally_workload* workload);
 

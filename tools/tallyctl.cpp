@@ -145,9 +145,8 @@ void warn_of_age(const Client::Done& done, NodeId node) {
   }
 }
 
-// A `tallyctl inc` or `tallyctl get` has finished. This function prints its result and returns the
-// exit code. `inc` is null for `get`, and `refused` is true if the cluster denied this client
-// access.
+// Prints the result of `tallyctl inc` or `tallyctl get`, and returns the exit code. For `get`, pass
+// null as `inc`.
 int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
          const IncFlags* inc, bool refused) {
   const Reason reason = client.reason_of(done);
@@ -357,8 +356,8 @@ int operate(const ClusterFlags& flags, const Cluster& cluster, Client::Operation
   return exit;
 }
 
-// Executes the subcommand `verb` with the arguments `words`. `verb` is `put`, `merge`, `delete` or
-// `select`. These subcommands work on records: names with labels such as env=prod.
+// Runs a subcommand that reads or changes stored records. `verb` is "put", "merge", "delete" or
+// "select", and `words` are the arguments after it.
 int records_command(const ClusterFlags& flags, const Cluster& cluster, const std::string& verb,
                     const std::vector<std::string>& words) {
   const bool reads = verb == "select";
@@ -735,8 +734,7 @@ int run(int argc, char** argv) {
   if (get_flags.node != 0) {
     const std::string wrong = keep_only(get_flags.node, cluster);
     if (!wrong.empty()) return usage_error(wrong);
-    // The node chosen with --node may be a follower. Before it answers a read, a follower must ask
-    // the leader what has been committed. --no-forward would forbid that, so ignore the flag.
+    // Turn forwarding on, so that the read also works if the requested node is not the leader.
     flags.forward = true;
     // When no node answers, tallyctl normally suggests adding --peers. But with --node it tries
     // only one node, and that node may simply be down. So pretend that --peers was given, which

@@ -123,13 +123,12 @@ class Pipe {
   bool lost_target() const { return streams_[1].ended; }
   void abort() { broken_ = true; }
 
-  // Forwards all data that the proxy has delayed for long enough. Then tells the event loop what to
-  // wait for on the sockets at both ends of this connection.
+  // The proxy holds data back to simulate a slow network. This function sends the data that is now
+  // due. It then tells the event loop which sockets to watch for reading and writing.
   void settle(Time now) {
     for (const size_t end : {size_t{0}, size_t{1}}) {
       write_due(end, now);
-      // Wait for more input from this socket, unless its input has ended or too much is already
-      // queued for the other socket.
+      // Keep reading from this socket only if its queue has room and its input has not ended.
       const bool room = streams_[end].queued_bytes < kQueueBytesMax && !streams_[end].ended;
       // Wait for this socket to become writable if the last write could not send everything.
       const bool stuck = blocked_[1 - end];
@@ -140,8 +139,8 @@ class Pipe {
       }
     }
   }
-  // Returns the time at which the next data must be written. Returns kNever if there is nothing to
-  // do until one of the sockets is ready.
+  // Returns the time at which the event loop must wake up to forward delayed data. kNever means
+  // that no wake-up is needed.
   Time deadline() const {
     Time deadline = kNever;
     if (link_.mode == Mode::kHole) return deadline;
@@ -258,8 +257,7 @@ class Proxy {
         if (may_refuse && link.listener != nullptr && refuses(link.target)) link.listener.reset();
       }
       for (auto& [name, link] : links_) {
-        // While a node is down, the proxy closes that node's port. This loop reopens such ports, so
-        // it has nothing to do for an open port.
+        // Skip links that are already listening. This loop only reopens closed ports.
         if (link.listener != nullptr) continue;
         // We closed this port because the node behind it was down. Reopen it when the node is back.
         // In the modes that simulate a network failure, the node's state must not be visible, so

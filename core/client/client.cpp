@@ -208,8 +208,8 @@ void Client::on_broken(Time now, NodeId node) { on_lost(now, node, /*maybe_arriv
 
 void Client::on_unreached(Time now, NodeId node) { on_lost(now, node, /*maybe_arrived=*/false); }
 
-// Schedules a retry of the requests that wait for `node`, after the connection has broken or could
-// not be opened. `maybe_arrived` is true if the node may have received them.
+// Called when the connection to `node` fails. Schedules a retry of all requests in flight to that
+// node. `maybe_arrived` says whether it may have received them.
 void Client::on_lost(Time now, NodeId node, bool maybe_arrived) {
   for (const auto& request : requests_) {
     if (!request->in_flight || request->target != node) continue;
@@ -279,8 +279,8 @@ void Client::leave_session() {
   sends_.push_back(std::move(out));
 }
 
-// Adds an internal request that opens a session, if a command is waiting for a session and none is
-// open. Cancels that request if no command is waiting any more.
+// Starts opening a session if a command needs one and we have none. Stops trying when no command
+// needs it any more.
 void Client::maybe_open_session() {
   if (has_session() && !opening_) return;
   const bool wanted =
@@ -390,8 +390,8 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
                     response.age, response.by_lease, response.reply, request.first_sent_at});
 }
 
-// Ends a request that has no definite answer. The outcome is kUnknown if an attempt may have been
-// applied or may still be applied, and kNotApplied if not.
+// Gives up on a request, for example after a timeout. Reports kNotApplied if we are sure that it
+// was not applied and never will be, and kUnknown otherwise.
 void Client::finish_undecided(Request& request, Reason reason) {
   const bool unknown = is_write(request) && (request.in_flight || request.maybe_applied);
   finish(request, unknown ? Outcome::kUnknown : Outcome::kNotApplied, reason);

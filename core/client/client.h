@@ -128,8 +128,8 @@ class Client {
     uint64_t operation_id;
     Outcome outcome;
     Reason reason;
-    // The next five fields are copied from the node's answer (see ClientResponse). They keep their
-    // default values if there was no answer with a result.
+    // The result of the operation, copied from the node's ClientResponse. If no result arrived,
+    // these five fields keep their defaults.
     LogIndex index = {};
     Term term = {};
     Duration age = {};
@@ -147,8 +147,8 @@ class Client {
   // of the operation under this id.
   // REQUIRES: open_count() < operations_max.
   void start(Time now, uint64_t operation_id, Operation operation);
-  // Handles an answer from the node `from`. This includes answers to attempts that the client has
-  // already given up, because they can still decide the outcome.
+  // Handles a response from the node `from`. Pass in late responses too, because they can still
+  // tell us whether the operation succeeded.
   void on_response(Time now, NodeId from, const ClientResponse& response);
   // Handles the loss of the connection to `node`. Requests that were sent there will not be
   // answered any more, but they may have been applied.
@@ -181,8 +181,8 @@ class Client {
   std::vector<Send>& sends() { return sends_; }
   std::vector<Done>& dones() { return dones_; }
 
-  // Returns when wake() must be called next, or kNever. This is slow if there are many open
-  // requests, because the function looks at each of them.
+  // Returns the time at which the caller must next call wake(), or kNever. Slow, because it loops
+  // over all open requests.
   Time deadline() const;
   // Returns when the caller should next call wake(). deadline() computes the exact time, but is
   // slow. This function is fast, and at worst causes a harmless early wake-up.

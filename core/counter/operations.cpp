@@ -11,9 +11,10 @@
 namespace tally {
 namespace {
 
-// Bit flags at the beginning of an encoded operation. They say whether the operation has a lower
-// limit, whether it has an upper limit, and whether its answer must contain the hash of the
-// counter's name.
+// An encoded operation begins with these bit flags:
+// - kHasLower: it has a lower limit.
+// - kHasUpper: it has an upper limit.
+// - kWantsNameHash: the answer must include a hash of the counter's name.
 constexpr uint64_t kHasLower = 1;
 constexpr uint64_t kHasUpper = 2;
 constexpr uint64_t kWantsNameHash = 4;

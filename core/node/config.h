@@ -10,8 +10,8 @@
 
 namespace tally {
 
-// The options of one node. While the node is running, Node::set_limits() can change the limits that
-// are inherited from NodeLimits, but not the options that are declared here.
+// The configuration of one node. Only the fields inherited from NodeLimits can be changed at run
+// time (see Node::set_limits()).
 struct NodeConfig : NodeLimits {
   // REQUIRES: identity.node_id == raft.id
   Identity identity;

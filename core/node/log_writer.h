@@ -27,11 +27,10 @@ class LogWriter {
   // Checks whether a write has become durable since the last call. If so, tells Raft, sends the
   // messages that had to wait for this write, and returns true. Call this before each Raft::step().
   bool report_synced(Time now);
-  // Writes the data that Raft wants on disk, and holds back the messages that must wait for it.
-  // Call this with the output of each Raft::step().
-  //
-  // If a write is already under way, all data that arrives meanwhile shares the next write (group
-  // commit).
+  // Call this with the output of each Raft::step(). It does two things:
+  // - Writes the new data to disk. If the disk is busy, the data joins the next write (group
+  //   commit).
+  // - Delays the messages that depend on this data until it is durable.
   void persist(Output& output, Time now);
 
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
@@ -66,8 +65,7 @@ class LogWriter {
   // The content of the next write: everything that Raft has asked this node to make durable since
   // the last write began.
   Output::Persist owed_;
-  // Raft numbers its write requests. This is the number of the newest one, which may still be
-  // waiting to be written.
+  // How many disk writes Raft has requested so far, including those that have not started yet.
   uint64_t requested_number_ = 0;
   // Raft numbers its write requests. Writing has started for all requests up to and including this
   // number, but may not have finished.

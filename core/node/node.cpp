@@ -8,8 +8,8 @@
 namespace tally {
 namespace {
 
-// A follower may postpone applying committed entries (see puts_off_apply()). But if it has more
-// unapplied entries than this, it is catching up, and applies them at once.
+// A follower may wait a little before it applies committed entries. But it should not wait when it
+// is far behind. So once more than this many entries pile up, it applies them immediately.
 constexpr uint64_t kPutOffMax = 64;
 // A node refuses to start if its stored term is above this limit, because future elections could
 // overflow the term.
@@ -185,8 +185,8 @@ bool Node::can_apply_entries(const Envelope& envelope) {
   if (append == nullptr) return true;
   for (const Entry& entry : append->entries) {
     if (parts_.state.entry_error(entry).empty()) continue;
-    // Drop the whole message, to keep this invalid entry out of the log. A committed entry cannot
-    // be skipped, so one that cannot be applied would stop every node.
+    // This entry is invalid, so reject the whole message. If the entry were committed, every node
+    // would get stuck trying to apply it.
     parts_.note(NoteKind::impossible_entry, node_of(envelope.from), entry.index.value());
     return false;
   }

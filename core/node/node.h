@@ -123,9 +123,8 @@ class Node final : public StorageClient {
   // when it started. Empty if there was no problem.
   const std::string& message() const { return parts_.message; }
 
-  // The following functions show the node's state to the simulator, which checks it, and to metrics
-  // and traces.
-  // REQUIRES: start() has succeeded. The node may have failed since then.
+  // Getters for testing and monitoring. They may be called at any time after a successful start(),
+  // even if the node has since failed.
   const Raft& raft() const { return *parts_.raft; }
   const ReplicatedState& state() const { return parts_.state; }
   // These two functions describe the most recent call of wake(). last_output() returns the result

@@ -38,8 +38,8 @@ auto find_context(std::deque<Waiting>& waiting, uint64_t context) {
 
 Requests::Requests(NodeParts& node)
     : node_(node),
-      // The ids of waiting requests begin at a random number. `>> 1` keeps it below 2^63, so that
-      // counting up never overflows. `| 1` avoids 0, which means "no request".
+      // Pick a random first request id between 1 and 2^63 - 1. Id 0 means "no request", and the
+      // upper limit prevents overflow as ids count up.
       next_context_(
           draw(node.config.raft.seed, node.config.raft.id.value(), node.config.incarnation) >> 1 |
           1) {}
@@ -61,8 +61,8 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       return;
     }
   }
-  // If there is no room for the request's idempotency key, refuse it without forwarding. The leader
-  // never sees it, so we can safely answer "not applied".
+  // Fail early on a follower if the table of idempotency keys is full. The request has not been
+  // forwarded yet, so it was certainly not applied.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
@@ -157,8 +157,8 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
   ask_at_ = node_.now + kUpToDateTimeouts * node_.config.raft.election_timeout_min;
 }
 
-// Asks the leader how far this node must apply the log before it may answer the new reads (the
-// "read index"). One request covers all reads that have arrived since the last call.
+// Asks the leader for the read index: how far we must apply the log before answering reads. All new
+// reads share one request.
 void Requests::ask_for_read_index() {
   const Raft& raft = *node_.raft;
   if (node_.now >= ask_at_ && raft.leader() != kNoNode) {
@@ -172,8 +172,8 @@ void Requests::ask_for_read_index() {
     node_.inputs.emplace_back(ReadRequest{context});
     return;
   }
-  // True if this node is sure that it has not voted for a newer leader. With an unsaved term or a
-  // damaged log, it may have forgotten such a vote.
+  // We can promise the leader that we still follow it only if our term is on disk and our log is
+  // undamaged.
   const bool promises = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest question;
   question.request_id = context;
@@ -426,9 +426,8 @@ bool Requests::answer_stale(const WaitingRead& read) {
   return true;
 }
 
-// Ends the reads from `first` to `end`, because this node cannot confirm that its data is up to
-// date. A client that accepts stale data gets the node's current data. The other clients get an
-// error.
+// Called when we cannot confirm that our data is up to date for the reads in [first, end). If a
+// client accepts stale data, we answer anyway. Otherwise, we send it an error.
 void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
                           std::deque<WaitingRead>::iterator end, Reason reason,
                           const std::string& error) {
@@ -439,13 +438,12 @@ void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
   reads_.erase(first, end);
 }
 
-// Returns true if the state machine has applied the log entry that `token` names. A client sends a
-// token to avoid reading an older state than it has already seen.
+// Returns true if this node has already applied the log entry with the index and term given in
+// `token`.
 bool Requests::includes(const Token& token) const {
   const Term term = term_of(token.index);
   return token.index <= node_.state.applied_index() &&
-         // Term 0 is a wildcard. `term` is 0 if our log no longer has the entry, and `token.term`
-         // is 0 if the client sent only an index.
+         // The two terms must be equal, unless one of them is unknown (0).
          (term == token.term || term == Term(0) || token.term == Term(0));
 }
 

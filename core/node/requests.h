@@ -78,9 +78,8 @@ class Requests {
   uint64_t proposed_count() const { return proposed_count_; }
 
  private:
-  // A write whose client is waiting for the answer. Writes that arrive together can be packed into
-  // one log entry. They then have the same id (`context`) and the same deadline, and are always
-  // answered together.
+  // A client has sent a write and is waiting for our answer. We may pack several writes into one
+  // log entry. They then share an id, `context`, and we answer them all at the same time.
   struct WaitingWrite {
     uint64_t context;
     Endpoint client;
@@ -148,16 +147,15 @@ class Requests {
 
   NodeParts& node_;
 
-  // Commands that have just arrived and are not proposed to Raft yet. They will all share one log
-  // entry, and are already encoded as its data.
+  // Several commands can share one log entry. We append each new command to this buffer. Later, we
+  // propose the whole buffer to Raft as one entry.
   std::string commands_;
   uint64_t commands_context_ = 0;
   uint64_t command_count_ = 0;
   uint64_t proposed_count_ = 0;
 
-  // Each waiting request gets an id (its "context"), so that an answer can be matched to it. Ids
-  // count up, which keeps the queues below sorted. The first id is random, because answers from
-  // before a restart may still arrive and must not match new requests.
+  // The next id for matching answers to requests. Ids start at a random value, so that a late
+  // answer from before a restart matches no request.
   uint64_t next_context_;
   std::deque<WaitingWrite> writes_;
   // An upper bound on how many records the pending writes will add to the state machine. Used to

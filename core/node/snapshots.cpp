@@ -84,9 +84,8 @@ void Snapshots::drop() {
 Time Snapshots::deadline(Time now) const {
   if (is_reading_state()) return now;
   Time deadline = kNever;
-  // A snapshot may be unable to start on time, for example because the previous one is still being
-  // written. A deadline in the past would then cause a busy loop. So use `due_at_` only if it is in
-  // the future.
+  // Wake up when the next snapshot is due, but only if that time is in the future. A past deadline
+  // would cause a busy loop.
   if (due_at_ > now) deadline = due_at_;
   if (node_.storage.is_full()) deadline = std::min(deadline, std::max(room_due_at_, now));
   return deadline;
@@ -106,8 +105,8 @@ void Snapshots::maybe_adopt() {
   node_.storage.compact(base);
 }
 
-// Returns the index up to which the log should be deleted, now that a snapshot covers the entries
-// up to `last`.
+// Decides how much of the log to delete after a snapshot up to index `last`. All entries up to the
+// returned index can go.
 LogIndex Snapshots::log_base_after(LogIndex last) const {
   const Log& log = node_.raft->log();
   LogIndex base = std::min(last, node_.raft->durable_index());
@@ -124,9 +123,8 @@ LogIndex Snapshots::log_base_after(LogIndex last) const {
   return base;
 }
 
-// If the disk is full, frees space by deleting all log entries that the snapshot covers. This
-// includes the entries that are normally kept for slow followers. The node can still send those
-// from memory until it restarts.
+// Frees space when the disk is full, by deleting from disk all log entries that are already in the
+// snapshot.
 void Snapshots::make_room(Time now) {
   const bool is_full = node_.storage.is_full();
   if (!is_full && !full_) return;
@@ -203,8 +201,8 @@ void Snapshots::on_read(const SnapshotId& id, uint64_t piece, const std::string&
       piece_reads_.begin(), piece_reads_.end(),
       [&](const PieceRead& read) { return read.request.id == id && read.request.piece == piece; });
   if (found == piece_reads_.end()) return;
-  // Empty `data` means that the disk read failed. If the newest snapshot is unreadable, the node
-  // must take a new one to send to the follower.
+  // If we failed to read our latest snapshot (`data` is empty), mark it as unreadable, so that the
+  // node takes a new one.
   if (data.empty() && node_.storage.snapshot() == id) unreadable_ = true;
   if (!data.empty()) {
     found->request.data = Bytes(data);

@@ -22,8 +22,8 @@ class Snapshots {
   // Loads the snapshot that the storage has found on disk, if there is one. Returns an error
   // message if it cannot be loaded, and otherwise an empty string.
   std::string load(const Recovered& recovered);
-  // Makes sure that this node begins its next snapshot no later than snapshot_interval after `now`.
-  // Call this function when the node starts, and when the option snapshot_interval has changed.
+  // Schedules the next snapshot for `now` + snapshot_interval, unless it is already due earlier.
+  // Call this at startup, and whenever snapshot_interval changes.
   void set_due_time(Time now);
   // Asks for a new snapshot, which the node begins as soon as possible.
   void request() { requested_ = true; }
@@ -34,9 +34,8 @@ class Snapshots {
 
   // ---- Before a Raft step
 
-  // Tells Raft when the disk becomes full, and when it has room again. While the disk is full, also
-  // tries to free space by deleting log entries that a snapshot covers. It makes at most one such
-  // attempt per heartbeat interval.
+  // If the disk is full, tries to free space by deleting old log entries, at most once per
+  // heartbeat interval. Tells Raft when the disk fills up or has room again.
   void make_room(Time now);
   // Does the next step of the snapshot that is being written, or begins a new snapshot if one is
   // due. Also tells Raft when a snapshot has become durable.
@@ -85,9 +84,8 @@ class Snapshots {
     // The hash of all pieces of the snapshot that have arrived so far. After the last piece, it
     // must equal `id.hash`, which is the leader's hash of the whole snapshot.
     uint64_t hash = 0;
-    // The leader sends each piece of the snapshot in a separate message. These three fields are
-    // copied from the latest one. This node repeats them in its reply, so that the leader knows
-    // which message is being answered.
+    // These three fields are copied from the leader's latest snapshot message. Our reply echoes
+    // them, so that the leader knows which message we are answering.
     Term term;
     uint64_t round = 0;
     Time sent_at;
@@ -100,7 +98,7 @@ class Snapshots {
     SnapshotRequest request;
   };
 
-  // Returns true while the storage is writing a piece of a snapshot, or is finishing the snapshot.
+  // Returns true while we are waiting for the storage to complete a snapshot write.
   bool is_storage_busy() const {
     return (phase_ == Phase::kWriting || phase_ == Phase::kFinishing) && !written_;
   }

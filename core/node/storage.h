@@ -22,9 +22,8 @@ struct Identity {
   uint64_t cluster_id = 0;
   uint64_t group_id = 0;
   NodeId node_id;
-  // A random number that was chosen when the directory was created. It is stored in every file, so
-  // that recovery notices a file that was copied in from another data directory, even one of the
-  // same node.
+  // A random id for this data directory. Every file contains it, so that the node can detect files
+  // copied from another directory.
   uint64_t directory_id = 0;
 
   friend bool operator==(const Identity&, const Identity&) = default;
@@ -93,10 +92,8 @@ struct StorageWrite {
 class StorageClient {
  public:
   virtual ~StorageClient() = default;
-  // Called with `durable` true when the current write has reached the disk.
-  //
-  // Called with false when the storage fails, even between writes. Nobody knows what the disk
-  // contains then, so the storage accepts no more writes, and the node must stop.
+  // Reports that a write is on disk (`durable` is true), or that the storage has failed (false). A
+  // failure can happen at any time, and the node must then stop.
   virtual void on_storage_done(bool durable, const std::string& error) = 0;
   // Called when write_piece() or finish_snapshot() has completed. If `ok` is false, the storage has
   // abandoned the new snapshot. The log and older snapshots are not affected.

@@ -70,9 +70,9 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
 // the old leader steps down.
 void Raft::refuse_stale_term(NodeId from, Term stale) {
   note(NoteKind::append_refused_stale_term, from, stale.value(), term().value());
-  // A normal reply echoes the request's `round` and `sent_at`, which tells the sender "I still
-  // follow you". This refusal must not say that. If it arrived after the sender's re-election, the
-  // sender could count it towards a quorum and serve stale reads.
+  // The sender is no longer the leader, so we reject its request. A leader uses the `round` and
+  // `sent_at` in replies to confirm that it may serve reads. We leave both blank, so that this
+  // reply confirms nothing.
   send_durable(from, AppendReply{.term = term(),
                                  .success = false,
                                  .match_index = LogIndex(0),
@@ -129,8 +129,8 @@ bool Raft::is_possible(const AppendRequest& request) const {
 bool Raft::can_change_members(const AppendRequest& request) const {
   const auto is_change = [](const Entry& entry) { return entry.type == EntryType::kMembers; };
   if (std::none_of(request.entries.begin(), request.entries.end(), is_change)) return true;
-  // The log index of the last committed membership change. Changes up to this index are trusted.
-  // Later ones are checked below, in case the request is forged.
+  // The log index of the last committed membership change. We only need to validate the changes
+  // that come after it.
   const LogIndex settled = members_at_.front().index;
   Members before;
   for (const MembersAt& each : members_at_) {
@@ -179,7 +179,7 @@ void Raft::skip_compacted(AppendRequest& request) const {
   if (request.prev_log_index == base) request.prev_log_term = log_.term_at(base);
 }
 
-// Cuts the new entries off `request`, because this node's disk is too full to store them.
+// Removes the new entries from `request`, because our disk is full and we cannot store them.
 void Raft::leave_new_entries(NodeId from, AppendRequest& request) {
   const auto is_new = [&](const Entry& entry) {
     return entry.index > log_.last_index() || log_.term_at(entry.index) != entry.term;
@@ -247,9 +247,9 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
   send_durable(from, reply);
 }
 
-// Returns true if this node may acknowledge entries now. Its current term must be on disk first.
-// After installing the leader's snapshot, it must also wait until its old log is deleted from the
-// disk.
+// Returns true if it is safe to acknowledge entries. It is not safe while our current term is still
+// being written to disk. Nor is it safe while we are still deleting our old log after installing a
+// snapshot.
 bool Raft::may_acknowledge() const {
   // After installing a snapshot, acknowledge nothing until the old log is deleted ("reset"). Until
   // then, a restart could silently bring back the old log.
@@ -299,8 +299,8 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // `request` says when the repair is complete, for example "once you have everything up to index
 // 100". This function remembers that index. It does nothing if no repair is under way.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
-  // Each repair of a damaged log has its own id. Ignore a request with a different id, because its
-  // `repair_index` is out of date.
+  // Our log may have been damaged and repaired before. A delayed request could still refer to that
+  // earlier repair. So ignore the request unless its repair id matches ours.
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
     note(NoteKind::repair_index_known, from, request.repair_index.value());
@@ -308,8 +308,8 @@ void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
   repair_index_ = request.repair_index;
 }
 
-// Ends the repair of this node's damaged log, if the node has copied enough of the leader's log and
-// made it durable. The leader has told it how far to copy: up to repair_index_.
+// A node with a damaged log fetches the lost entries from the leader. This function checks whether
+// they are all back on disk. If so, it marks the log as repaired.
 void Raft::maybe_be_whole() {
   if (!is_repairing() || repair_index_ == LogIndex(0) || persist_owed_.whole) return;
   if (verified_index_ < repair_index_ || durable_index_ < repair_index_) return;

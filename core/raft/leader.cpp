@@ -123,9 +123,8 @@ void Raft::maybe_transfer() {
   const Progress* chosen = leading_->find(transfer_to());
   if (chosen == nullptr || now_ >= leading_->transfer_until) {
     note(NoteKind::transfer_given_up, transfer_to());
-    // Cancel the transfer. If we have already told the follower to take over, that message may
-    // still arrive and make it the leader. So leave lease_given_up set, which makes this node check
-    // with a quorum before every read.
+    // Cancel the transfer, but leave our lease disabled if we have already told the follower to
+    // take over. That message could still arrive.
     leading_->transfer_to = kNoNode;
     return;
   }
@@ -242,8 +241,7 @@ void Raft::maybe_end_change() {
   become_follower(term(), kNoNode);
 }
 
-// Makes the list of followers match the members. For a newly added follower, replies to messages
-// sent before `loss_known_at` are ignored: they may come from a removed node with the same id.
+// Starts tracking the nodes that have joined the group, and stops tracking those that have left.
 void Raft::update_followers(Time loss_known_at) {
   std::erase_if(leading_->followers,
                 [&](const Progress& each) { return members().find(each.id) == nullptr; });
@@ -283,8 +281,8 @@ LogTime Raft::log_time_now() const {
   return std::max(log_.last_log_time(), leading_->log_time_base + elapsed);
 }
 
-// Queues a read until a quorum has confirmed that this node still leads (thesis §6.4). A leader
-// with a lease needs no confirmation.
+// Starts a read. The leader may answer it only after making sure that it is still the leader,
+// either by asking a quorum (thesis §6.4) or by holding a lease.
 void Raft::on_read_request(const ReadRequest& request) {
   if (!is_leader()) {
     out_->reads_refused.push_back(request.context);
@@ -359,8 +357,8 @@ LogIndex Raft::read_index_for(NodeId from, Term its_term) const {
   return members().has_quorum({config_.id, from}) ? commit_index_ : LogIndex(0);
 }
 
-// Checks an answer from a follower, and records the contact. Returns the follower's Progress, or
-// null if the answer must be ignored.
+// Called for each reply from a follower. If the reply is outdated or invalid, returns null.
+// Otherwise, records that we have heard from the follower, and returns its Progress.
 Raft::Progress* Raft::find_contact(NodeId from, Term reply_term, uint64_t round, Time sent_at) {
   if (reply_term > term() && !is_in_reach(from, reply_term)) return nullptr;
   if (reply_term > term()) {
@@ -525,8 +523,8 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
   // that the two logs could have in common. Only entries that compaction has not deleted are
   // searched.
   LogIndex agree = log_.last_index_not_above(reply.conflict_index, reply.conflict_term);
-  // If even the oldest term that we still know does not match, treat the follower as too far
-  // behind. It will then get a snapshot.
+  // If the logs already differ at the start of our log, only a snapshot can help. Setting `agree`
+  // below base_index() makes the leader send one.
   if (agree == log_.base_index() && log_.term_at(agree) > reply.conflict_term) agree = agree - 1;
   progress.state = Progress::State::kProbe;
   progress.probe_outstanding = false;
@@ -629,8 +627,8 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
     // The leader does not know yet how far the follower's log matches its own. So it sends one
     // append, and waits for the answer.
     if (!progress.probe_outstanding || heartbeat_due) {
-      // Send the entries only once. Until the follower answers, send only empty heartbeats: the
-      // follower may be down, so sending the entries again could be a waste.
+      // While we are waiting for the follower's answer, send only empty heartbeats. There is no
+      // point in resending entries to a node that may be down.
       send_append(progress, progress.next_index - 1, !progress.probe_outstanding);
       progress.probe_outstanding = true;
     }
@@ -649,8 +647,7 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   }
   if (progress.next_index > log_.last_index()) progress.entries_due_at = kNever;
   if (!heartbeat_due) return;
-  // Check whether we have just sent entries. They may still be in transit, so it is too early to
-  // ask the follower if they arrived.
+  // True if we sent entries so recently that they may still be on their way to the follower.
   const bool fresh =
       !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
   // To detect lost messages, the heartbeat names an entry that the follower should have by now. The
@@ -660,9 +657,8 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   send_append(progress, std::max(known, log_.base_index()), /*with_entries=*/false);
 }
 
-// Returns true if new entries for this follower should wait a little, so that it syncs its disk
-// less often. This applies only to followers that are not needed for a quorum (see
-// RaftConfig::deferral).
+// Returns true if the leader should wait before sending new entries to this follower. Sending many
+// entries together saves disk syncs (see RaftConfig::deferral).
 bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
   if (!progress.deferred || progress.state != Progress::State::kPipeline ||
       progress.next_index > log_.last_index()) {
@@ -771,12 +767,9 @@ void Raft::maybe_commit() {
 // marked as `deferred`: they get the entries later and in larger batches, which saves disk syncs.
 void Raft::choose_deferred() {
   if (config_.deferral == Duration(0)) return;
-  // The number of followers that get new entries at once. The rest get them later, to save disk
-  // syncs.
-  // - Normally: just enough for a quorum. The leader counts as part of the quorum unless its own
-  //   disk is behind.
-  // - While the voters change: all followers, because a commit then needs both an old and a new
-  //   quorum.
+  // The number of followers that must get new entries right away, so that commits stay fast:
+  // - All of them during a membership change, which needs both an old and a new majority.
+  // - Otherwise, just enough for a majority. The leader counts too, unless its disk is slow.
   size_t wanted = members().is_changing()
                       ? leading_->followers.size()
                       : members().majority_count() - (durable_index_ >= commit_index_ ? 1 : 0);
@@ -856,8 +849,8 @@ void Raft::fail_reads() {
   for (const Leadership::PendingRead& read : reads) out_->reads_refused.push_back(read.context);
 }
 
-// Returns the number of the newest round of heartbeats that a quorum has answered. The leader uses
-// these rounds to check that it still leads (see Leadership::read_round).
+// Returns the latest heartbeat round that a majority has answered. For example, if three voters
+// have answered rounds 9, 7 and 4, the result is 7.
 uint64_t Raft::round_confirmed() const {
   return quorum_value<uint64_t>(leading_->read_round, 0, [](const Progress& progress) {
     return progress.round_acknowledged;
@@ -881,10 +874,10 @@ uint64_t Raft::round_confirmed_by_all_except(const Progress& progress) const {
   return round;
 }
 
-// Returns the last time at which a quorum is known to have followed this leader.
+// Returns when this leader was last in contact with a majority of the voters.
 Time Raft::quorum_contact_at() const {
-  // contact_at is when the leader sent the last message that the follower answered. The answer's
-  // arrival time would be too optimistic, because answers can be delayed.
+  // contact_at is when we sent a message that the follower then answered. We use the send time
+  // because a delayed answer would make the contact look too recent.
   return quorum_value(now_, now_ - config_.election_timeout_min,
                       [](const Progress& progress) { return progress.contact_at; });
 }

@@ -32,8 +32,8 @@ struct Leadership {
     LogIndex match_index;
     // The next entry to send. Always above match_index.
     LogIndex next_index;
-    // True while the leader waits for the answer to an append that probes where the two logs match
-    // (State::kProbe). Until the answer arrives, the leader sends this follower only heartbeats.
+    // True if the leader has sent a probe to find where the follower's log matches its own, and has
+    // no answer yet. Meanwhile, it sends only heartbeats.
     bool probe_outstanding = false;
     // For each append that the follower has not acknowledged yet: the index of its last entry. Used
     // only in the state kPipeline, in which the leader sends appends without waiting for answers.
@@ -87,13 +87,12 @@ struct Leadership {
     // True if the follower's log is damaged, and the follower has also forgotten its term and its
     // vote.
     bool votes_lost = false;
-    // The time at which the leader last learned that the follower has lost entries. The leader
-    // ignores answers to messages that it sent before this time, because these answers may
-    // acknowledge the lost entries.
+    // A follower can lose entries that it has already acknowledged, for example through disk
+    // damage. This is when the leader last noticed such a loss. Replies to earlier messages are out
+    // of date and are ignored.
     Time loss_known_at = Time::min();
-    // Heartbeats are numbered. When a follower reports a damaged log, the leader stores the next
-    // heartbeat's number here. The repair waits until a quorum has answered that heartbeat, because
-    // only the current leader may repair a log.
+    // When a follower reports a damaged log, we first check that we are still the leader, by
+    // sending a round of heartbeats. This is the number of that round.
     uint64_t repair_round = 0;
     // The follower must restore its damaged log up to this index. The leader sends the index only
     // after a quorum confirms that it still leads, because a newer leader may have committed more.

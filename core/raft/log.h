@@ -47,9 +47,8 @@ class Log {
           index.value(), base_.index.value(), last_index().value());
     return index == base_.index ? base_.term : entries_[index - base_.index - 1].term;
   }
-  // Returns the index, the term and the timestamp of the entry at `index`. The log still remembers
-  // these three values for the last entry that compaction has removed, so `index` may also be
-  // base_index().
+  // Returns the index, term and timestamp of the entry at `index`. This also works for
+  // base_index(), the last entry removed by compaction.
   // REQUIRES: base_index() <= index <= last_index()
   EntryMark mark_at(LogIndex index) const {
     if (index == base_.index) return base_;
@@ -108,14 +107,12 @@ class Log {
     last_index_ = base.index;
   }
 
-  // Returns the last index, up to `limit`, whose term is at most `term`. For example, if entries 1
-  // to 4 have the terms 1, 1, 3, 3, then limit 4 and term 2 give index 2. Used to skip many
-  // conflicting entries at once (thesis §3.5). Without a match, returns min(base_index(), limit).
+  // Returns the index of the last entry whose index is at most `limit` and whose term is at most
+  // `term`. The search stops at the start of the log.
   LogIndex last_index_not_above(LogIndex limit, Term term) const {
     LogIndex high = limit < last_index() ? limit : last_index();
-    // Terms never decrease within a log, so a binary search is possible. A linear search would be
-    // slow: an attacker could send messages with a very low term, and each would make this node
-    // scan its whole log.
+    // Use binary search, since the log is sorted by term. With a linear search, an attacker could
+    // make us scan the whole log for every message.
     LogIndex low = high < base_.index ? high : base_.index;
     while (low < high) {
       const LogIndex middle = high - (high - low) / 2;

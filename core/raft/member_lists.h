@@ -70,8 +70,8 @@ class MemberLists {
   bool may_report(NodeId from) const;
 
   MemberList own_;
-  // The latest member lists from sources other than our log. The key is the node that sent the
-  // list, or kNoNode if we read it from disk.
+  // The latest member list received from each node. The special key kNoNode is for the list that we
+  // loaded from our own disk.
   std::map<NodeId, MemberList> reports_;
 };
 

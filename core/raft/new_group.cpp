@@ -28,9 +28,8 @@ NewGroup form_new_group(Term term, const EntryMark& last, const Members& members
   // The group may have been in the middle of changing its voters. Complete that change, because a
   // new one cannot begin until then.
   if (now.is_changing()) append(now.without_previous());
-  // Make `self` the only voter. This takes two log entries, like any change of voters (joint
-  // consensus, see core/raft/members.h). If we used just one, nodes that join later would reject
-  // that entry as invalid.
+  // Make `self` the only voter. Like every change of voters, this must take two log entries (joint
+  // consensus), or the log would be invalid.
   append(now.change_to({self}));
   if (now.is_changing()) append(now.without_previous());
   return group;

@@ -18,9 +18,9 @@ struct NewGroup {
   std::vector<Entry> entries;
 };
 
-// After most nodes are permanently lost, the survivor `self` must continue alone. Given its current
-// term, last entry and member list, this function returns log entries that remove all other
-// members. The caller must save the result to disk.
+// If most nodes are lost for good, the group cannot elect a leader. This function lets the survivor
+// `self` continue alone, by creating log entries that remove everyone else. The caller must save
+// the result to disk.
 // REQUIRES: `members` contains `self` and at least one other node.
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,
                         const Member& self);

@@ -10,8 +10,9 @@
 namespace tally {
 namespace {
 
-// A message may normally raise this node's term by at most this much. Otherwise, a forged message
-// could use up all terms, and there could be no more elections.
+// Every election needs a higher term. If a forged message set our term to the largest 64-bit
+// number, there could never be another election. So a message may normally raise the term by at
+// most this much.
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
 // A node that is far behind may raise its term by this much, but only once per election timeout. So
 // forged messages cannot quickly use up all terms.
@@ -150,8 +151,8 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
       on_peer_gone(gone->node);
     }
   }
-  // Handle timeouts. For example, a leader steps down here if it has not heard from a quorum for
-  // too long. A long pause of the process, or a big forward jump of the clock, has the same effect.
+  // Do whatever is due by now, such as starting an election, or stepping down after losing contact
+  // with the quorum.
   on_time();
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);

@@ -121,8 +121,7 @@ Members first_members(const RaftConfig& config);
 // A message from another node has arrived.
 struct Received {
   NodeId from;
-  // REQUIRES: the message belongs to the Raft algorithm. It is neither a ClientRequest nor a
-  // ClientResponse.
+  // REQUIRES: this is a Raft message, not a ClientRequest or ClientResponse.
   Message message;
 };
 // Asks the leader to append a log entry that contains `data`.
@@ -132,9 +131,8 @@ struct Propose {
   uint64_t context;
   Bytes data;
 };
-// A client wants to read, and must not get outdated data. This input asks the leader to confirm
-// that it still leads (thesis §6.4). Raft returns `context` in Output::reads_ready or
-// Output::reads_refused.
+// Asks Raft, "Are we still the leader, so that we can answer a read?" (thesis §6.4). If yes,
+// `context` comes back in Output::reads_ready. If no, it comes back in Output::reads_refused.
 struct ReadRequest {
   uint64_t context;
 };
@@ -160,8 +158,8 @@ struct SnapshotSaved {
   // lagging follower can still catch up from the log.
   LogIndex base;
 };
-// Tells Raft that a snapshot from the leader is now durable on this node. The node has also loaded
-// the snapshot into memory, and is ready to replace the content of the state machine with it.
+// Tells Raft that this node has received the leader's snapshot, saved it to disk and loaded it into
+// memory.
 struct SnapshotInstalled {
   SnapshotId id;
   // Who was in the group when the snapshot was taken. Empty means the original members.
@@ -321,9 +319,8 @@ class Raft {
   Raft(const RaftConfig& config, HardState hard_state, Log log, std::optional<SnapshotId> snapshot,
        Time now, uint64_t repair = 0, const Members& members = {});
 
-  // Gives Raft the current time and new inputs. Raft clears `out` and fills it with what the caller
-  // must do next. Membership changes and proposals are handled last. Do not use `inputs`
-  // afterwards, because they are moved from.
+  // Processes `inputs` at the time `now`, and overwrites `out` with what the caller must do next.
+  // The inputs are moved from, so do not reuse them.
   // REQUIRES: `now` never goes backwards.
   void step(Time now, std::span<Input> inputs, Output& out);
 
@@ -332,9 +329,8 @@ class Raft {
   // Changes the seed from which the next election timeouts are computed. A timeout that has already
   // begun keeps its length. The simulator uses this to repeat a run with other random numbers.
   void set_seed(uint64_t seed) { config_.seed = seed; }
-  // Returns how much this node is currently preferred as the leader. After the node has stepped
-  // down because its disk is slow, the result is 0 for a while, so that leadership is not handed
-  // straight back to it.
+  // Nodes with a higher priority are preferred as leader. A node that has just stepped down because
+  // of a slow disk should not get leadership straight back. So its priority is 0 for a while.
   uint64_t priority() const { return now_ < unfit_until_ ? 0 : priority_; }
 
   NodeId id() const { return config_.id; }
@@ -346,9 +342,8 @@ class Raft {
   NodeId leader() const { return leader_; }
   const Log& log() const { return log_; }
   LogIndex commit_index() const { return commit_index_; }
-  // Returns the leader that this node is ignoring at the moment, or kNoNode if there is none. A
-  // leader is ignored for a while after it has sent entries or a snapshot that contradict committed
-  // entries.
+  // Returns the leader that this node is temporarily ignoring because it sent data that contradicts
+  // committed entries. Returns kNoNode if there is none.
   NodeId distrusted() const { return now_ < distrusted_until_ ? distrusted_ : kNoNode; }
   // Returns the follower to which this leader is handing leadership over. kNoNode: no transfer is
   // under way, or this node does not lead.
@@ -384,8 +379,8 @@ class Raft {
   // Returns true if this node is the leader and is sending its snapshot to a follower. A follower
   // counts only if it has answered within the last election_timeout_min.
   bool is_sending_snapshot() const;
-  // Returns true while this node's log is damaged and is being repaired. The log then lacks entries
-  // that the node once held durably.
+  // Returns true if this node has lost log entries through disk damage, and has not finished
+  // getting them back from the leader.
   bool is_repairing() const { return repair_ != 0; }
   // Returns true if this node has lost its stored term and vote through disk damage, and has not
   // finished its repair yet.
@@ -449,8 +444,8 @@ class Raft {
   // A disk write that Raft has requested and that is not complete yet.
   struct Persisting {
     uint64_t number;
-    // When this write to disk is complete, the log will be durable up to this index. If entries are
-    // removed from the end of the log in the meantime, the index is lowered.
+    // The last log entry that will be on disk once this write completes. If the log is truncated in
+    // the meantime, this index is lowered to match.
     LogIndex last_index;
     HardState hard_state;
     // The time at which Raft asked the storage for this write. If the write takes longer than
@@ -458,8 +453,8 @@ class Raft {
     Time since;
     // True if this storage request completes the repair of the node's damaged log.
     bool whole;
-    // True if this storage request includes deleting the stored log, because a snapshot from the
-    // leader has replaced it.
+    // True if this write deletes the whole log on disk, because a snapshot from the leader replaces
+    // it.
     bool reset;
   };
   // ---- Functions for all roles, defined in raft.cpp
@@ -619,8 +614,8 @@ class Raft {
   uint64_t persist_number_ = 0;
   // The disk writes that are still in progress, oldest first.
   std::deque<Persisting> persisting_;
-  // What this node has on its disk: the log up to durable_index_, and the term and the vote in
-  // durable_hard_state_.
+  // Disk writes take time, so the disk can be behind the state in memory. These fields say what is
+  // safely on disk: the last log index, and the term and vote.
   LogIndex durable_index_;
   HardState durable_hard_state_;
 
@@ -643,14 +638,12 @@ class Raft {
   // True if this follower owes the leader an acknowledgement for entries that it has received. It
   // sends the acknowledgement as soon as these entries are durable.
   bool acknowledge_owed_ = false;
-  // A follower acknowledges entries only after it has written them to disk. Meanwhile, it keeps the
-  // number and the send time of the leader's newest request here. It copies both into its reply, so
-  // that the leader can match the reply to the request.
+  // The heartbeat number and send time from the leader's latest request. We keep them while writing
+  // the entries to disk, because our reply must repeat them.
   uint64_t owed_round_ = 0;
   Time owed_sent_at_;
-  // A leader that this node ignores until the time distrusted_until_, because that leader has sent
-  // entries or a snapshot that conflict with committed entries. Only the most recent such leader is
-  // remembered.
+  // The last leader that sent us data contradicting our committed entries. We ignore its messages
+  // until distrusted_until_.
   NodeId distrusted_;
   Time distrusted_until_ = Time::min();
   // Two values copied from the leader's newest SnapshotRequest. After installing the snapshot, this

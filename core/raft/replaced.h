@@ -16,8 +16,8 @@
 
 namespace tally {
 
-// Returns true if `message` is an answer that can help its receiver to reach a quorum. This is a
-// vote for a candidate, or a follower's answer to an append or to a snapshot piece.
+// Returns true if `message` is a reply that counts towards a quorum: a vote, or a follower's answer
+// to entries or a snapshot.
 inline bool counts_for_quorum(const Message& message) {
   return std::holds_alternative<VoteReply>(message) ||
          std::holds_alternative<AppendReply>(message) ||

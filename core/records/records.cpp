@@ -17,11 +17,10 @@ namespace {
 
 // When the reply to a query has this many bytes, no more records are added to it.
 constexpr size_t kReplyBytes = size_t{32} << 10;
-// The limit on the work for one request, in cost points. It allows about 8,000 records to be
-// examined, which takes a few milliseconds. A command that needs more is refused.
-//
-// All nodes must refuse the same commands, so a new release cannot simply change the limit or the
-// costs.
+// The maximum work for one request: enough to examine about 8,000 records, which takes a few
+// milliseconds. A command that needs more is refused.
+// Do not change this limit or the costs below, or old and new nodes would refuse different
+// commands.
 constexpr uint64_t kCostMax = uint64_t{2} << 20;
 // The basic cost of examining one record.
 constexpr uint64_t kRecordCost = 200;
@@ -174,8 +173,8 @@ std::string Records::plan(const RecordRequest& request, std::vector<Change>& cha
   return {};
 }
 
-// Applies `change` to its record, and gives the record the version `version`. Also updates the
-// index of labels and the hash of all records.
+// Creates, updates or deletes one record, and keeps the label index and the overall hash up to
+// date. The record gets the version number `version`.
 void Records::store(Change&& change, uint64_t version) {
   const std::string table(table_in(change.key));
   auto found = records_.find(change.key);
@@ -248,8 +247,8 @@ Records::Found Records::find(const RecordRequest& request) const {
       found.last = last;
       return false;
     }
-    // Each requirement in the query, such as "env=prod", counts towards the request's work limit.
-    // Otherwise, a request with hundreds of requirements could keep a node busy for a long time.
+    // Estimate the work of checking this record against all of the query's conditions, so that we
+    // can stop a query that takes too long.
     cost += kRecordCost +
             (kRequirementCost + record.labels.size()) * request.selector.requirements().size();
     last = key;
@@ -278,9 +277,8 @@ Records::Found Records::find(const RecordRequest& request) const {
     }
     return found;
   }
-  // The index has returned the possible matches as several subsets of the records. Merge them, so
-  // that the records are examined in the order of their IDs. Each subset is already sorted, and no
-  // record is in two of them.
+  // The index gave us several sorted lists of candidate records, with no overlap. Merge them with a
+  // priority queue, to visit the records in ID order.
   using Range = std::pair<Subset::const_iterator, Subset::const_iterator>;
   const auto begins_later = [](const Range& a, const Range& b) {
     return a.first->first > b.first->first;

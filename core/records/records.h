@@ -71,8 +71,8 @@ class Records final : public StateMachine {
 
   // All records. The key of a record is "TABLE/ID".
   Capture::Map records_;
-  // For each label, the records that have this label. The key of the map has the form "TABLE
-  // KEY=VALUE", for example "hosts env=prod".
+  // An index for finding records by label. For example, the entry "hosts env=prod" holds all
+  // records in the table "hosts" that have the label env=prod.
   std::map<std::string, Subset, std::less<>> index_;
   uint64_t version_ = 0;   // the number of commands that have changed something
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all records

@@ -34,10 +34,10 @@ class Selector {
     // values never contain a space or '=', so there are no false matches.
     std::string label;
     Operator op = Operator::kExists;
-    // Used only by kIn and kNotIn: the listed values, sorted. The operators = and == are stored as
-    // kIn with one value, and != as kNotIn with one value.
+    // The allowed values (for kIn) or the forbidden values (for kNotIn), sorted. A simple = or !=
+    // test has just one value.
     std::vector<std::string> values;
-    // Used only by kGreater and kLess: the number to which the value of the label is compared.
+    // For kGreater and kLess: the number on the right-hand side, such as 4 in "cpu>4".
     int64_t number = 0;
 
     // Returns true if a record with these labels meets this requirement.

@@ -1,4 +1,4 @@
-// Answer: the result of a command that was written to the log.
+// Defines Answer, which tells a client whether its command was executed, and what the result was.
 #pragma once
 
 #include <string>

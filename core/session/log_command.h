@@ -63,7 +63,8 @@ struct LogCommand {
   // How long the nodes remember the request's idempotency key, in nanoseconds. They measure this
   // time by the timestamps of the log entries. Used only in commands of kind kExecuteOnce.
   uint64_t key_lifetime_ns = 0;
-  // Used only by kExecuteOnce: the nodes store at most this many idempotency keys at the same time.
+  // The maximum number of idempotency keys that a node stores, for all clients together. Used only
+  // by kExecuteOnce.
   uint64_t key_count_max = 0;
   // Each IP address may store only a limited number of idempotency keys, so kExecuteOnce records
   // the client's address here. 0 means that the address is unknown or exempt from this limit.

@@ -53,8 +53,8 @@ std::span<const Answer> ReplicatedState::apply(const Entry& entry) {
   if (entry.type == EntryType::kMembers) members_ = *Members::decode(entry.data.view());
   std::string_view data = commands_in(entry);
 
-  // The timestamp of this entry becomes the current time of the replicated state. Leaders never let
-  // the timestamps go back, so std::max() is only a precaution.
+  // Use the entry's timestamp as the current time, but never let the time go backwards. (With a
+  // correct leader, it never would.)
   log_time_ = std::max(log_time_, entry.log_time);
   // Time has advanced, so some sessions and idempotency keys may have expired. Handle that before
   // executing the commands.

@@ -161,8 +161,8 @@ void Sessions::forget_answers_before(uint64_t first_outstanding, Session& sessio
     Place& place = session.place_of(session.first_outstanding + i);
     place.sequence = 0;
     place.hash = 0;
-    // Free the heap memory of a long reply. A short reply needs none, because it fits inside the
-    // std::string object (small-string optimisation).
+    // Release the memory of a long reply. clear() would keep the buffer, so swap with an empty
+    // string instead.
     std::string& reply = place.remembered.answer.reply;
     if (reply.capacity() > sizeof(reply)) std::string().swap(reply);
   }

@@ -143,9 +143,8 @@ class Sessions {
   // The sessions whose hashes are out of date. The hashes are recomputed only when they are needed,
   // or when this list is full.
   mutable std::vector<const Session*> changed_;
-  // Taking a snapshot takes a while, and sessions keep changing in the meantime. This object keeps
-  // their old values for the snapshot, so call capture_->keep() before you change a session. The
-  // pointer is null when no snapshot is being taken.
+  // The snapshot in progress, or null if there is none. Call capture_->keep() before you change a
+  // session, because the snapshot needs the old value.
   Capture* capture_ = nullptr;
 };
 

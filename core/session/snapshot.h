@@ -25,10 +25,10 @@ class SnapshotReader {
   // REQUIRES: `state` has no other SnapshotReader.
   SnapshotReader(ReplicatedState& state, size_t piece_bytes);
 
-  // Building a whole piece of the snapshot at once would keep the caller from applying log entries
-  // for too long. So each call adds only about `work_bytes` bytes. Call this until it returns true,
-  // and then call take_piece().
-  // REQUIRES: work_bytes > 0, and the snapshot has pieces left to take.
+  // Continues to build the snapshot, but pauses after about `work_bytes` bytes so that the node can
+  // do other work. Returns true if you can now call take_piece(), and false if you must call fill()
+  // again.
+  // REQUIRES: work_bytes > 0, and you have not taken the whole snapshot yet.
   bool fill(size_t work_bytes);
   // Sets `piece` to the next piece. Returns true if this was the last piece.
   // REQUIRES: take_piece() has not returned true yet.
@@ -49,8 +49,8 @@ class SnapshotReader {
   std::unique_ptr<SnapshotSource> keys_;
   std::unique_ptr<SnapshotSource> machine_;
   std::string item_;  // the item that was read last; kept to reuse its memory
-  // A buffer of encoded snapshot data. take_piece() returns it one piece at a time, and has already
-  // returned the first taken_bytes_ bytes.
+  // The output buffer for the snapshot. Its first taken_bytes_ bytes have already been handed to
+  // the caller.
   std::string bytes_;
   size_t taken_bytes_ = 0;
 };

@@ -230,8 +230,8 @@ size_t append_changed_body(const Struct& from, std::string& out, uint16_t versio
 constexpr std::string_view kUndecodable = "its body does not decode";
 constexpr std::string_view kUnknownField = "its body has a field that this version does not know";
 
-// Returns the Struct in `variant`. If `variant` holds another type, an empty Struct replaces that
-// value first. An existing Struct is not cleared, so that its memory can be reused.
+// If `variant` already holds a Struct, returns it without clearing it, so that its memory is
+// reused. Otherwise, puts a new Struct into `variant` and returns that.
 template <class Struct, class Variant>
 Struct& hold(Variant& variant) {
   if (auto* held = std::get_if<Struct>(&variant)) return *held;

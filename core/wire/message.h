@@ -89,8 +89,7 @@ struct AppendReply {
   // If this is not 0, the follower is saying: "My log is damaged and I have lost entries, so do not
   // count me when you commit." The number identifies the current repair of the log.
   uint64_t repair = 0;
-  // True if disk damage has erased the follower's term and vote, in addition to log entries.
-  // Meaningful only while the follower is repairing its log.
+  // True if the follower is repairing a damaged log, and has also lost its saved term and vote.
   bool votes_lost = false;
   // The follower's priority for becoming the leader (see RaftConfig::priority). It is 0 if the
   // follower runs an older release, or has recently stepped down because its disk was slow.
@@ -130,8 +129,7 @@ struct TimeoutNow {
   Term term;
 };
 
-// The result of a request. The values other than kOk tell the client whether it is safe to send the
-// request again.
+// Tells the client whether its request succeeded, and if not, whether it is safe to retry.
 enum class Outcome : uint8_t {
   kOk = 0,
   // This attempt was not applied and never will be. The client can safely try again.
@@ -170,8 +168,8 @@ enum class Reason : uint8_t {
   // No session can be opened, because there are too many already. This reason always comes with
   // Outcome::kRejected.
   kSessionsFull = 8,
-  // The request repeats an old sequence number. The client has already told the nodes that it has
-  // received the answer for this number, so they may have deleted that answer. Outcome: kRejected.
+  // The sequence number is too old. For example, the client said "I have all answers up to request
+  // 7", and then sent request 5 again. The client gets Outcome::kRejected.
   kStaleSequence = 9,
   // The request's sequence number is too high: it is at least kSessionWindow ahead of the session's
   // oldest unanswered request. The client gets Outcome::kRejected.
@@ -265,8 +263,8 @@ inline constexpr size_t kOnceCommandBytesMax = 512;
 // Asks a node to execute a command of the state machine, unless a command with the same idempotency
 // key was executed before. The client needs no session for this request.
 struct ExecuteOnceRequest {
-  // A hash of the idempotency key. The client chooses the key to identify its command, and might
-  // use an order number, for example.
+  // A hash of the idempotency key: a unique text, such as an order number, that the client sends
+  // with every retry of this command.
   Bits128 key;
   // How long the nodes remember the idempotency key. They measure this time by the timestamps that
   // the leader writes into the log entries. Must be above 0, and at most kKeyLifetimeMax.

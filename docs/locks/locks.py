@@ -159,8 +159,8 @@ def main():
         Workload,
         command=lambda random, command: answer(command, draw_command(random)),
         query=lambda random, query: answer(query, draw_query(random)))
-    # Tally's library prints the first argument as the program's name, for example in usage hints.
-    # Join the script's name and the subcommand, so that it prints "locks.py simulate".
+    # Merge the script name and the subcommand into one word, so that usage messages show "locks.py
+    # simulate" as the program's name.
     words = [" ".join(sys.argv[:2])] + sys.argv[2:]
     arguments = (c_char_p * (len(words) + 1))(*[word.encode("utf-8") for word in words], None)
     structures = [ctypes.byref(machine)]

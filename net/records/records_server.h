@@ -43,8 +43,8 @@ class RecordsServer final : public FrontEnd {
 
   Time deadline() const override;
   void submit(Time now) override;
-  // Must be called for each answer to a request from submit(). Stores the answer until reply()
-  // processes it.
+  // Call this with each response from the Raft node. The response is only queued here, and reply()
+  // handles it later.
   void on_response(Endpoint to, ClientResponse&& response);
   size_t reply(Time now) override;
 

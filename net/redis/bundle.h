@@ -13,8 +13,8 @@
 
 namespace tally {
 
-// The state machine executes a bundle's commands in order, and no command of another client runs in
-// between (core/counter/operations.h).
+// A group of Redis commands from one client that share one log entry. They run in order, with no
+// other client's command in between.
 class RedisBundle {
  public:
   // ---- Adding commands.
@@ -30,10 +30,9 @@ class RedisBundle {
   // Adds an EXISTS command to this bundle. The client will be told how many of the counters in
   // `names` exist. A counter with the value 0 is treated as not existing.
   void add_exists(std::span<const std::string_view> names);
-  // Adds a command whose reply is known in advance, such as PING. `reply` is in the Redis format,
-  // and can be an error.
-  //
-  // Use this only in a transaction. Elsewhere, the server answers such commands at once.
+  // Some commands, such as PING, can be answered without the state machine. Inside a transaction,
+  // their replies must still be sent in order with the others. This function stores such a `reply`,
+  // already encoded for Redis.
   void add_known_reply(std::string_view reply);
   // Adds all commands of a Redis transaction (MULTI ... EXEC) at once, so that they end up in the
   // same log entry. As in Redis, the client will get their replies in a single array.
@@ -46,7 +45,8 @@ class RedisBundle {
   // Returns the cost of these commands, which the server uses to limit its load. A simple command
   // costs 1, and a large one costs more.
   size_t weight() const { return weight_; }
-  // The number of increments in the bundle, including those in transactions.
+  // Returns how many increment commands, such as INCR, were added. A transaction with three
+  // increments counts as three.
   size_t increment_count() const { return increment_count_; }
   // The number of counters that the commands in the bundle read. For example, MGET with three
   // names counts as three.

@@ -26,9 +26,8 @@ constexpr size_t kBundleBytes = size_t{16} << 10;
 // counters. All its results come back in a single reply, which must not get too long.
 constexpr size_t kTransactionSizeMax = 4096;
 constexpr size_t kTransactionBytesMax = kCommandBytesMax - kBundleBytes;
-// Clients often send reads right after an increment, as in "INCR a, GET b". The server handles them
-// all in one log entry, to save a round trip. Log entries are expensive, so each increment may
-// bring along at most 8 reads.
+// If a client sends "INCR a, GET b", the GET can go into the INCR's log entry, which saves a round
+// trip. But too many reads would bloat the log. So allow only this many per increment.
 constexpr size_t kReadsPerIncrement = 8;
 
 // Adds PING or ECHO to a transaction. Many client libraries send PING from time to time to check
@@ -183,8 +182,8 @@ void RedisServer::on_bundle_done(Connection& connection, const Client::Done& don
   connection.bundle_sent = false;
   if (connection.fd >= 0) {
     mark_dirty(connection);
-    // Treat kRefused like success: it means that an increment would overflow, and put_replies()
-    // turns the state machine's reply into the right Redis error.
+    // The state machine either applied the commands (kOk) or found that a counter would overflow
+    // (kRefused). Either way it produced a reply, which we translate for the Redis client.
     if (done.outcome == Outcome::kOk || done.reason == Reason::kRefused) {
       counts_.errors += bundle.put_replies(done.reply, connection.resp3, connection.out);
     } else {

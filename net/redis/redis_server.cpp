@@ -18,8 +18,7 @@ constexpr RespLimits kLimits{};
 // Limits for the commands of clients that have not logged in yet. They are low, so that an unknown
 // client cannot make the server use much memory.
 constexpr RespLimits kStrangerLimits{.argument_count_max = 16, .command_bytes_max = 16 << 10};
-// How long the server waits before it repeats a failed request for a read index. The read index
-// says how far this node must apply the log before it may answer reads.
+// The delay before a failed ReadIndexRequest is retried.
 constexpr Duration kAskAgainAfter = std::chrono::milliseconds(10);
 // If the leader does not answer a ReadIndexRequest within this time, the server sends a new one.
 // The first request was probably lost, for example because the connection to the leader broke.
@@ -44,7 +43,8 @@ constexpr size_t kHeldInputBytesMax = size_t{80} << 10;
 // iteration of the event loop.
 constexpr Duration kTurnMax = std::chrono::milliseconds(10);
 
-// The sender id that the Redis server uses when it asks the node for a read index.
+// The Redis server sends its ReadIndexRequests under this client id, so that it can recognize the
+// responses.
 constexpr Endpoint kReadsEndpoint = RedisServer::kFirstEndpoint;
 
 // A short read usually means that the socket is empty. After these events, it does not: a read also

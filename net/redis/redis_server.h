@@ -63,16 +63,15 @@ struct RedisConfig {
   // The file with the users and the hashes of their passwords (net/redis/users.h). If empty, every
   // client may use all commands without a password.
   std::string users_file;
-  // This node's TLS certificate, or null to switch TLS off. The object must outlive the server.
-  // With a certificate, clients must use TLS. Each client must then also present its own
-  // certificate, unless there is a `users_file` with passwords.
+  // Set this to enable TLS; the object must outlive the server. Clients then have to prove who they
+  // are. They use a password if `users_file` is set, and a client certificate if it is not.
   TlsCredentials* credentials = nullptr;
   bool allows_plain = false;  // if `credentials` is set: also accept connections without TLS
   // Limits how many sessions the clients of one IP address can open with TALLY.OPEN. If null, there
   // is no limit. Otherwise, `*sessions` must outlive the server.
   HeldSessions* sessions = nullptr;
-  // The node's configured limits. For example, the server refuses new increments with the error
-  // TRYAGAIN while limits.waiting_count_max increments are in progress.
+  // Limits that protect the node from overload. For example, a client is told to try again if too
+  // many increments are already in progress.
   NodeLimits limits;
   size_t connection_count_max = 20'000;
   // Maximum number of connections from one IP address; 0: no limit.
@@ -151,21 +150,21 @@ class RedisServer final : public FrontEnd {
   // finished.
   size_t reply(Time now) override;
 
-  // Changes the limits. The new timeout applies to operations that start after this call.
+  // Changes the limits while the server is running. Commands that are already in progress keep
+  // their old timeout.
   void set_limits(const NodeLimits& limits);
 
   const RedisCounts& counts() const { return counts_; }
 
  private:
-  // The state of one TALLY command, such as TALLY.INCRBY, whose reply the client is waiting for.
-  // Replies must be sent in order, so the Slot of a finished command is kept until all earlier
-  // commands have finished, too.
+  // A client can have several TALLY.* commands in progress, and they may finish in any order. But
+  // Redis replies must be sent in order. So each command has a Slot, which holds its result until
+  // its turn comes.
   struct Slot {
     RedisVerb verb;
     Bits128 secret = {};  // only for TALLY.OPEN: the secret part of the new session's id
-    // Only for TALLY.OPEN, which opens a session: the client's IP address. The server needs it to
-    // limit the number of sessions per address (see net/tcp/held_sessions.h). Empty if the client's
-    // sessions are not limited.
+    // The client's IP address, used to enforce the limit on sessions per address. Set only when a
+    // client with such a limit opens a session.
     std::optional<Origin> origin = {};
     // When a client asks "was my increment number 7 of counter X applied?", this is the hash of X.
     // It is 0 for all other commands.
@@ -380,8 +379,8 @@ class RedisServer final : public FrontEnd {
   // The connections whose reads are in progress: this node has already asked the leader for the
   // commit index, but has not answered the reads yet.
   std::vector<uint32_t> asking_;
-  // If the leader has not answered the last ReadIndexRequest by this time, the request is
-  // considered lost, and the server sends another one. kNever: no answer is expected.
+  // A ReadIndexRequest can get lost. So if the leader has not answered by this time, the server
+  // sends a new one. kNever while the server is not waiting for an answer.
   Time answer_by_ = kNever;
   // Before answering reads, this node asks the leader how far it must apply the log to be up to
   // date. This is the leader's answer. It is cleared once the reads are answered.

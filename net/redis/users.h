@@ -43,8 +43,8 @@ class RedisUsers {
   // Returns the enabled user with this name and password, or null if there is none. The pointer is
   // valid until the next successful load().
   const RedisUser* authenticate(std::string_view name, std::string_view password) const;
-  // Returns the user named "default". A client acts as this user until it logs in. Returns null if
-  // this user needs a password, is disabled, or does not exist. Clients must then log in first.
+  // Returns the user "default" if clients may use it without logging in. Returns null if that user
+  // is missing, disabled, or protected by a password.
   const RedisUser* user_without_password() const;
   // Returns the user in this list who has the same name, passwords and permissions as `user`, or
   // null if there is none. After the users file is reloaded, the server calls this to find out

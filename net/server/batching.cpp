@@ -17,8 +17,8 @@ constexpr size_t kAnsweredMax = 24;
 // The leader waits briefly for more requests, so that it can write them to disk together. A wait is
 // a miss if too few requests arrive. After 8 misses in a row, the leader skips most waits.
 constexpr uint64_t kMissedMax = 8;
-// When waiting for more requests has stopped paying off, the leader waits only once in 64 times, to
-// see whether it helps again.
+// Even when waiting for more requests has proved useless, the leader still tries it once every 64
+// batches, in case the load has changed.
 constexpr uint64_t kSkippedMax = 64;
 
 }  // namespace

@@ -66,8 +66,8 @@ class Batching {
   void release(uint64_t kept);
 
  private:
-  // Returns true if it is worth waiting for more requests before the next disk write. It is worth
-  // it if waiting has helped recently, or if it is time to try again.
+  // Returns true if the leader should wait for more requests before the next disk write. The
+  // decision is based on whether recent waits have paid off.
   bool should_wait();
 
   Time deaf_until_ = Time::min();

@@ -28,12 +28,12 @@ struct ServerOptions : NodeLimits {
   std::string data_directory;
   std::string cluster = "tally";
   std::string group = "counter";
-  // The Raft groups that this process hosts, as NAME=KIND pairs with commas between them (see
-  // parse_groups()). For example, "metadata=records" is a group named "metadata" that stores
-  // records. If empty, the process hosts a single group with the name in `group`.
+  // A process normally runs one Raft group, named by `group`. To run several, list them here. For
+  // example, "a=counters,b=records" runs a group "a" that stores counters and a group "b" that
+  // stores records.
   std::string groups;
-  // The names of the Raft groups that serve Redis clients and HTTP clients. They matter only if the
-  // option `groups` is set, because otherwise the process has only one group.
+  // A process can run several Raft groups (option `groups`). In that case, Redis requests go to the
+  // group named `redis_group`, and HTTP requests go to `http_group`.
   std::string redis_group = "counter";
   std::string http_group = "metadata";
   std::vector<PeerAddress> members;  // all nodes of the group, including this one
@@ -79,9 +79,8 @@ struct ServerOptions : NodeLimits {
   // cannot use up all of the cluster's sessions.
   uint64_t address_session_count_max = 12'000;
   uint64_t segment_bytes = uint64_t{64} << 20;  // the size of each log file
-  // The object to notify when the leader changes, or null. If the process hosts several Raft
-  // groups, only the first group notifies it. It is set in code (see serve()), not by a
-  // command-line flag.
+  // A program that embeds the server can set this to learn about leader changes. If the process
+  // runs several Raft groups, only changes in the first group are reported. May be null.
   LeaderListener* leader_listener = nullptr;
 };
 

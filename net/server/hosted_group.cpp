@@ -26,8 +26,8 @@ constexpr Duration kTellProgress = std::chrono::seconds(1);
 // A log can lose entries, for example when an old backup is restored. To detect this, each node
 // keeps track of how far every node's log has grown. It saves these numbers at least this often.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// Nodes save each other's log sizes to detect data loss. After a peer stops or starts, wait this
-// long before saving, so its latest size can arrive.
+// When a peer connects or disconnects, this node saves the peer's log length after this delay. The
+// delay gives a newly connected peer time to report it.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
@@ -363,9 +363,11 @@ Time HostedGroup::deadline(bool hears_clients) const {
 void HostedGroup::begin_turn(Time at, bool had_events) {
   if (disk_->has_news()) disk_->deliver();
   if (at >= transport_->deadline()) transport_->on_time(at);
-  // Running an idle Raft node wastes time. So run it only after a message, a finished disk
-  // operation or a timeout. If the group serves Redis or HTTP, also run it after any socket event,
-  // which may be a request.
+  // Run the Raft node only if one of these has happened:
+  // - A message has arrived.
+  // - A disk operation has finished.
+  // - A Redis or HTTP request may have arrived.
+  // - A deadline has passed.
   has_stepped_ = has_news_ || disk_->delivered_count() != seen_disk_count_ ||
                  (had_events && !front_ends_.empty()) ||
                  at >= std::min({node_deadline_, front_end_deadline(), batching_.keeps_until()});
@@ -393,8 +395,8 @@ void HostedGroup::end_turn(Time at, bool heard_clients, size_t answered) {
                      .applied_count = node_->applied_count()});
 }
 
-// Returns the earliest time at which the group's Redis or HTTP server has work to do, such as
-// handling a timeout. step() runs this work, so it must be called by then.
+// Returns the time by which step() must run again, so that the Redis and HTTP servers can handle
+// their timeouts and other pending work.
 Time HostedGroup::front_end_deadline() const {
   Time deadline = kNever;
   for (const FrontEnd* front_end : front_ends_) {
@@ -663,8 +665,8 @@ void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
   // A peer that has not been restarted yet does not know the group, and refuses our connection.
   // That is expected, so keep running.
   if (refusal == net::REFUSAL_GROUP && !is_alone()) return;
-  // A node that was started with --join keeps running when a peer refuses its connection. This is
-  // normal until the peer learns that the node was added to the group.
+  // A refused connection is not fatal for a node that was started with --join. The peer may not
+  // know yet that the node has been added.
   if (node_file_.voters().empty()) return;
   const bool other_directory = refusal == net::REFUSAL_OTHER_DIRECTORY;
   const bool by_most = 2 * transport_->refusing_count() > options_.members.size() - 1;

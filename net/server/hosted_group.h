@@ -60,9 +60,8 @@ class HostedGroup final : private Clock,
   std::string start_redis();
   std::string start_records();
   std::string start_node();
-  // A node's first start records options such as --id in the file "NODE", and later starts must
-  // match them. If the first start fails, this function deletes the file, so that the operator can
-  // correct the options. It keeps the file if the node has already run or may have met a peer.
+  // Undoes a failed first start, so that the operator can retry with other options. Does nothing if
+  // the node has run or contacted a peer.
   void undo_first_start();
 
   // Returns the next time at which this group has work to do. If `hears_clients` is false, the
@@ -91,9 +90,10 @@ class HostedGroup final : private Clock,
   // lost log entries after a restart.
   void close();
 
-  // Must be called when the options of the process have changed.
+  // Call this after the server has reloaded its options, so that the new values take effect in this
+  // group.
   void apply_options();
-  // Reads the file with the users of the Redis port again.
+  // Reloads the Redis user accounts from their file.
   void reload_redis_users();
   // Writes the status of the node to the file DESCRIPTION in the data directory.
   void describe();
@@ -173,8 +173,8 @@ class HostedGroup final : private Clock,
   size_t forwarded_answer_count_ = 0;
   std::unique_ptr<RedisServer> redis_;  // null: not started yet, or Redis clients are not served
   std::unique_ptr<RecordsServer> records_;  // null: not started yet, or no records are served
-  // The servers through which clients reach this group: its Redis server and its HTTP server, if
-  // they exist. This list lets the event loop treat both alike.
+  // This group's Redis server and HTTP server, if present. They are listed here so that the same
+  // code can handle both.
   std::vector<FrontEnd*> front_ends_;
   Metrics metrics_;
 };

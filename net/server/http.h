@@ -1,5 +1,5 @@
-// HttpServer: a small HTTP server on the event loop of a node. It serves the pages for monitoring
-// (--metrics-listen), and the API for labelled records (--http-listen).
+// A small HTTP server that runs in a node's event loop. It serves the monitoring pages
+// (--metrics-listen) and the records API (--http-listen).
 #pragma once
 
 #include <cstddef>
@@ -34,7 +34,8 @@ struct HttpRequest {
   std::string_view path;    // such as "/metrics", as the client has sent it
   std::string_view query;   // the part of the address that follows '?'
   std::string_view body;
-  // What the client's certificate allows. Clients without TLS may do everything.
+  // With TLS, the client's certificate determines its permission. Without TLS, there is no
+  // certificate, and the client may do everything.
   Permission permission = Permission::kAdminister;
 };
 
@@ -49,9 +50,9 @@ int parse_http_request(std::string_view bytes, HttpRequest& request, size_t& siz
 // size of each request, so that strangers cannot fill the node's memory.
 class HttpServer {
  public:
-  // Called for each request. The handler must pass the number `client` to answer(), either during
-  // this call or later. `request` becomes invalid as soon as answer() is called or the handler
-  // returns.
+  // The callback that handles an HTTP request.
+  // - `client`: the id that you must pass to answer(), now or later.
+  // - `request`: valid until you call answer() or return, whichever comes first.
   using Handler = std::function<void(uint64_t client, const HttpRequest& request)>;
 
   // `loop` must outlive the server.

@@ -337,9 +337,8 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
 std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
-  // This node becomes the only member, so it must block all others. The file's list of peers can
-  // miss a node that was just being added. So also go through `members`, which comes from the Raft
-  // log.
+  // Add the other members from the Raft log to the ban list, too. The loop above can miss a node
+  // that joined very recently.
   for (const Member& member : members) {
     const bool is_other = member.id != self.id && member.directory_id != 0;
     if (is_other) content.add_left_behind(member.directory_id);

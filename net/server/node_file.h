@@ -93,9 +93,8 @@ class NodeFile {
   // REQUIRES: the list is committed, because the file cannot go back to an earlier list.
   std::string store_members(const MemberList& list);
 
-  // A node writes its log entries to disk in batches, and numbers the batches 1, 2, 3 and so on.
-  // Returns the highest number recorded so far. If the log on disk ends before this batch, it has
-  // lost entries.
+  // Returns how many batches of entries the log should contain at least. For example, if this
+  // returns 100 but the log has only 90 batches, entries were lost.
   uint64_t batch() const { return content_.batch(); }
   // Notes that this node has written `batch` batches to its log. Only the first nonzero count is
   // saved to disk immediately, as evidence that a log exists. Returns an error message, or an empty
@@ -117,9 +116,8 @@ class NodeFile {
   // Writes the latest log lengths of this node and its peers to disk, so that they survive a
   // restart. Returns an error message, or an empty string on success.
   std::string store_batches();
-  // Like store_batches(), but writes in the background, so that a slow disk does not block the
-  // node. Skips the write if the previous one is unfinished. A failed write is reported by the next
-  // call.
+  // A non-blocking version of store_batches(). Does nothing if the previous write is still running.
+  // If a write fails, the next call returns the error.
   std::string begin_storing_batches();
 
   // Peers remember how far this node's log has grown. A malicious peer could invent a higher
@@ -166,8 +164,8 @@ class NodeFile {
   // The in-memory copy of the file. It can be newer than the file on disk, because frequently
   // changing counters are saved only from time to time.
   net::NodeFile content_;
-  // A newly generated signing key, for upgrading an old file that has no key yet. Empty if the
-  // loaded file already had a key.
+  // Normally empty. If the loaded file comes from an older release and has no signing key, this
+  // holds a newly generated key.
   std::string new_key_;
   std::future<std::string> storing_;  // the result of the last begin_storing_batches()
 };

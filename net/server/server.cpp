@@ -217,9 +217,8 @@ std::string Server::create_groups() {
     groups_.push_back(std::make_unique<HostedGroup>(process, option.name, directory,
                                                     make_machine(option.kind, machine_)));
     HostedGroup* group = groups_.back().get();
-    // Choose the groups for Redis and HTTP clients by name (--redis-group and --http-group), not by
-    // their position in --groups. Otherwise, editing --groups could silently send the clients'
-    // writes to a different group.
+    // Match --redis-group and --http-group by name. If we went by position, reordering --groups
+    // could silently send clients' writes to the wrong group.
     const auto is_chosen = [&](const std::string& name) {
       return options_.groups.empty() || option.name == name;
     };
@@ -355,8 +354,8 @@ Loop& Server::attended() { return monotonic_now() < deaf_until() ? loop_ : clien
 // Starts the pending disk syncs, which may block. Returns true if this thread still runs the event
 // loop afterwards, and false if another thread has taken over.
 bool Server::sync() {
-  // Several Raft groups may have a disk sync waiting, but this thread can execute only one at a
-  // time. So keep one sync (any will do) for this thread, and pass the others to worker threads.
+  // This thread can sync only one disk at a time. If several Raft groups need a sync, pass all but
+  // one to worker threads.
   PosixDisk* disk = nullptr;
   for (const auto& group : groups_) {
     if (!group->disk().has_held_sync()) continue;
@@ -365,15 +364,14 @@ bool Server::sync() {
   }
   if (disk == nullptr) return true;
   const Time begun = monotonic_now();
-  // Worker threads normally execute syncs. But if the event loop is idle and the disk is fast, this
-  // thread does it, which saves two context switches.
+  // If the disk is slow or the event loop is busy, let a worker thread run the sync. Otherwise, run
+  // it on this thread, which saves two context switches.
   if (begun < sync_here_from_ || !loop_threads_.may_block() || attended().has_ready()) {
     disk->release_sync();
     return true;
   }
-  // The sync below may hang. A standby thread then takes over the event loop, and must not get
-  // stuck in a sync too. So, as a precaution, leave all further syncs to worker threads for a
-  // while.
+  // Mark the disk as slow in advance. If this sync hangs and another thread takes over the event
+  // loop, that thread will then avoid blocking on the disk.
   sync_here_from_ = begun + kSlowSyncFactor * 2 * kSyncPatience;
   if (!disk->sync_here(loop_threads_)) return false;
   // If this sync was quick, the event loop's thread may execute the next one, too. Otherwise, leave

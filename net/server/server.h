@@ -78,8 +78,8 @@ class Server final : private Watcher {
   LoopThreads loop_threads_;
   int signal_fd_ = -1;
   uint64_t stop_count_ = 0;  // how many signals have asked the process to stop
-  // Until this time, the event loop leaves all disk syncs to worker threads, because a recent sync
-  // was slow. Afterwards, it may execute syncs on its own thread again.
+  // The end of the cool-down period after a slow disk sync. During this period, syncs run on worker
+  // threads, so that they cannot block the event loop.
   Time sync_here_from_;
   std::unique_ptr<Port> port_;
   std::vector<std::unique_ptr<HostedGroup>> groups_;

@@ -26,9 +26,8 @@ std::string errno_text(std::string_view what);
 class Watcher {
  public:
   virtual ~Watcher() = default;
-  // Called when the file descriptor is ready. `events` contains the event bits of epoll. During
-  // this call, the watcher may stop watching any file descriptor with Loop::forget(), and may be
-  // destroyed.
+  // Called when the file descriptor is ready. `events` is the epoll event mask. It is safe to call
+  // Loop::forget() or destroy the watcher from here.
   virtual void on_ready(uint32_t events) = 0;
 };
 
@@ -57,8 +56,7 @@ class Loop final : private Watcher {
   //
   // The loop has no timers, so pass the earliest time at which any part of the node has work to do.
   bool turn(Time deadline);
-  // Returns true if a file descriptor is ready now. Does not notify its watcher: the next turn()
-  // does this.
+  // Returns true if events are waiting for the next turn(). Does not handle them.
   bool has_ready() const;
   // Returns the time at which turn() last stopped waiting. Watchers can use it as the current time,
   // which is faster than reading the clock for every event.

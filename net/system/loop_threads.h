@@ -22,8 +22,8 @@ namespace tally {
 
 class LoopThreads {
  public:
-  // If the event loop is stuck in a blocking call, a second thread takes over the loop after one to
-  // two times `patience`.
+  // The event loop can get stuck in a blocking call. A second thread checks for this at intervals
+  // of `patience`. If two checks in a row find the same call still running, it takes over the loop.
   explicit LoopThreads(Duration patience) : patience_(patience) {}
 
   // Works like `while (turn()) {}`, except that a second thread continues the loop if the first

@@ -353,8 +353,8 @@ void PosixDisk::finish(Call& call, DiskStatus status, bool tell) {
   bool more = false;
   {
     const std::lock_guard lock(mutex_);
-    // Queue the result and mark the call as done under one lock. Otherwise, a later operation on
-    // the same file could report its result first.
+    // Add our result to the queue before releasing the lock. Otherwise, the next operation on this
+    // file could finish and add its result first.
     done_.push_back({call.token, status});
     call.done = true;
     while (!calls_.empty() && calls_.front().done) calls_.pop_front();
@@ -381,7 +381,8 @@ PosixDisk::Call* PosixDisk::next_call() {
   for (size_t i = 0; i < calls_.size(); ++i) {
     Call& call = calls_[i];
     if (call.running || call.done) continue;
-    // Operations on the same file must run in order, and so must all operations on the directory.
+    // This call must wait if an earlier, unfinished call uses the same file, or if both calls
+    // operate on the directory.
     bool held_up = false;
     for (size_t before = 0; before < i && !held_up; ++before) {
       const Call& other = calls_[before];

@@ -59,8 +59,8 @@ class PosixDisk final : public Disk, private Watcher {
   // Locks the directory and syncs its files, as described in core/env.h. Returns true immediately
   // if this object already has the lock.
   bool lock() override;
-  // Tells why the last call of lock() has failed: returns true if another process has the lock.
-  // Returns false if a system call has failed, and errno is then set.
+  // Returns true if the last lock() failed because another process holds the lock. For any other
+  // failure, check errno.
   bool is_locked_elsewhere() const { return locked_elsewhere_; }
 
   void start_read(std::string_view file, uint64_t offset, size_t length, std::string* out,
@@ -75,12 +75,10 @@ class PosixDisk final : public Disk, private Watcher {
   void sync_directory(DiskToken token) override;
   uint64_t free_bytes() override;
 
-  // Calls DiskClient::on_disk_done() for every completed operation. Returns false if there were
-  // none.
-  // When a worker thread completes an operation, the event loop calls this function automatically.
-  // But small writes do not use a worker thread, so call it yourself after running code that may
-  // have written something.
-  // REQUIRES: not called within DiskClient::on_disk_done().
+  // Runs the on_disk_done() callbacks of all finished operations. Returns false if there were none.
+  // Call this after you write. A small write finishes immediately, but its callback runs only when
+  // this function is called.
+  // REQUIRES: not called from on_disk_done().
   bool deliver();
 
   // Lets the caller choose the thread for each short sync. On the thread of the event loop, a short

@@ -67,9 +67,8 @@ class ClientNetwork final : private ConnectionOwner {
   // Returns an error message for people that says what is wrong with the connection to `node`.
   // Returns an empty string if the node has accepted the handshake.
   std::string describe(NodeId node) const;
-  // Returns true if `node` has refused the last handshake for a lasting reason, such as a wrong
-  // cluster name or certificate. Always returns false once any node has accepted this client,
-  // because that shows that the client's settings are right.
+  // Returns true if `node` refused this client for a permanent reason, such as a wrong certificate.
+  // Always false once any node has accepted the client.
   bool is_refused_by(NodeId node) const;
   // Returns the number of nodes for which is_refused_by() is true.
   size_t refusal_count() const;

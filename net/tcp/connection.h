@@ -85,14 +85,14 @@ class Connection final : private Watcher {
   // limit from the variable `bytes` before each read, so the owner can change it at any time.
   // `bytes` must outlive the connection.
   void limit_reads(const size_t& bytes) { read_bytes_max_ = &bytes; }
-  // Sets the format version of the frames (core/wire/codec.h) for both directions. The connection
-  // sends frames in this version, and rejects received frames that have a newer one.
+  // Sets the protocol version (see core/wire/codec.h). Outgoing messages use this version, and
+  // incoming messages with a newer version are rejected.
   void set_version(uint16_t version) { version_ = version; }
   // From now on, accepts frames for any Raft group of the cluster, and not only for one. The
   // ConnectionOwner must then call frame_group_id() to see which group each frame is for.
   void accept_all_groups() { accepts_all_groups_ = true; }
-  // Returns the id of the Raft group to which the frame that has just arrived belongs.
-  // REQUIRES: called within ConnectionOwner::on_frame().
+  // Returns the Raft group id of the frame being processed. Valid only during the callback
+  // ConnectionOwner::on_frame().
   uint64_t frame_group_id() const { return frame_group_id_; }
   // Ignores everything that the other side sends from now on. This includes frames that have
   // already been received, but were not passed to the owner yet.
@@ -167,8 +167,8 @@ class Connection final : private Watcher {
   // The IP address of the other side. It is stored at the start, because the operating system no
   // longer reports it after the other side has disconnected.
   Origin origin_;
-  // While a connection to a host name is being opened: the IP addresses of this host name.
-  // Otherwise null.
+  // Holds the IP addresses that DNS returned for the host name. Set only while the connection is
+  // being opened.
   std::shared_ptr<Lookup> lookup_;
   Time begun_at_;
   TlsTarget tls_;

@@ -14,8 +14,8 @@
 namespace tally {
 
 inline constexpr uint16_t kNetVersion = 1;
-// A net frame is a header followed by a NetMessage. The header holds the marker "TLNT", a version,
-// the payload size, reserved bytes and a checksum.
+// Each NetMessage on the wire starts with this 24-byte header: "TLNT" (4 bytes), version (2),
+// reserved (2), payload size (4), reserved (4), checksum (8).
 inline constexpr size_t kNetHeaderBytes = 24;
 inline constexpr size_t kNetPayloadBytesMax = size_t{64} << 10;
 

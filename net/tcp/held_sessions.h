@@ -16,8 +16,8 @@
 
 namespace tally {
 
-// Counts only the sessions that clients have opened through this node. Internal sessions, such as
-// those of the node's own Redis server, do not count.
+// Tracks how many sessions each client IP address has opened through this node. The node's internal
+// sessions, such as those of its Redis server, are exempt.
 class HeldSessions {
  public:
   // Returns true if a session is still open. The session is identified by the log entry that opened

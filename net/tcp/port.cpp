@@ -17,9 +17,8 @@ constexpr size_t kStrangersMin = 128;
 // to make room for others. This is enough for real clients, because they send their handshake
 // immediately.
 constexpr Duration kStrangerTimeMin = milliseconds(20);
-// When too many connections are waiting for their handshake, the node closes the oldest to make
-// room. But if even the oldest has only just been opened, the node instead stops accepting
-// connections for this long.
+// During a flood of new connections, the node stops accepting more for this long. This gives the
+// accepted ones time to send their handshake.
 constexpr Duration kAcceptPause = milliseconds(10);
 // In one iteration of the event loop, the node reads about this many bytes from all clients
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
@@ -28,8 +27,9 @@ constexpr size_t kClientsReadBytes = size_t{1} << 20;
 // The node may read at least this many bytes from each client per iteration of the event loop.
 // Without this minimum, each client's share would become tiny when there are very many clients.
 constexpr size_t kClientReadBytesMin = size_t{4} << 10;
-// The node normally sends queued answers at the end of an iteration of the event loop. It may send
-// them earlier once this many bytes (about 20 answers) are queued for one client.
+// The node collects the answers for each client, and sends them at the end of the event loop
+// iteration. But if a client already has this many bytes waiting (about 20 answers), the node may
+// send them early.
 constexpr size_t kEarlyBytes = size_t{2} << 10;
 // The maximum number of connections from one peer. It keeps dead connections from piling up: above
 // the limit, the oldest is closed.
@@ -324,9 +324,8 @@ void Port::limit_member(NodeId member, uint64_t group_id) {
   Inbound* oldest = nullptr;
   for (auto& [endpoint, inbound] : inbound_) {
     if (!inbound.greeted || inbound.peer != member || !inbound.connection->is_open()) continue;
-    // When a peer has too many connections, its oldest one is closed. Apply this limit to each Raft
-    // group separately. Otherwise, an attacker who poses as the peer in one group could push out
-    // the real peer's connections in other groups.
+    // Count only this Raft group's connections. Otherwise, an attacker could open many connections
+    // for this group, and make us close those of other groups.
     if (!inbound.senders.contains(group_id)) continue;
     ++count;
     if (oldest == nullptr || endpoint < oldest->connection->tag()) oldest = &inbound;

@@ -209,9 +209,8 @@ class Port final : private ConnectionOwner {
     std::unique_ptr<Connection> connection;
     bool greeted = false;  // a handshake was accepted
     NodeId peer;           // after the handshake: the peer; kNoNode if it is a client
-    // Several Raft groups can share this connection, and each needs its own handshake. This map has
-    // one entry for each group that has accepted a handshake. The key is the group's id, and the
-    // value says who sent the handshake.
+    // The other side can talk to several Raft groups over this connection, but must first send a
+    // handshake to each. This map has one entry per successful handshake, keyed by group id.
     std::map<uint64_t, Sender> senders;
     bool is_shared = false;    // the other side is a node with several groups
     size_t refused_count = 0;  // how many handshakes were refused
@@ -264,7 +263,8 @@ class Port final : private ConnectionOwner {
   // All connections that peers and clients have opened to this node. The key is the endpoint number
   // that this node has assigned to the connection.
   std::unordered_map<uint64_t, Inbound> inbound_;
-  // The last result of find_inbound(), or null. Many messages in a row often use one connection.
+  // Caches the last result of find_inbound(), because consecutive messages often use the same
+  // connection. May be null.
   std::pair<const uint64_t, Inbound>* last_found_ = nullptr;
   uint64_t next_endpoint_ = kFirstClient.value();
   // The keys of those connections in inbound_ whose handshake is not complete, oldest first.

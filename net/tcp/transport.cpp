@@ -185,9 +185,8 @@ void Transport::add_peer(NodeId id) {
 }
 
 void Transport::set_members(MemberList list) {
-  // In a new group, a node refuses peers whose list of voters differs from its own `voters_`. After
-  // a membership change, such differences are normal, because nodes learn of the change at
-  // different times. So clear the list, which turns the check off.
+  // Nodes learn of a membership change at different times, so their lists of voters will differ for
+  // a while. Our handshake check would refuse such peers. Clearing `voters_` disables that check.
   voters_.clear();
   if (list.members.empty()) {
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});
@@ -272,8 +271,8 @@ void Transport::tell_members(NetMessage& message) const {
   message.set_members_index(own.index.value());
   if (own.index == LogIndex(0)) return;
   for (const Member& member : own.members) {
-    // If the message is full, leave out the remaining members. The members of a real group always
-    // fit, but an attacker could have put a longer list into the log.
+    // Limit the number of members in the message. No real group reaches this limit, but a forged
+    // member list could.
     if (message.members_size() == static_cast<int>(MemberLists::kReportedMax)) break;
     *message.add_members() = to_message(member);
   }
@@ -315,14 +314,12 @@ void Transport::send(Envelope&& envelope) {
     return port_.send_to_client(group_.group_id, envelope);
   }
   Peer* peer = find_peer(node_of(envelope.to));
-  // Drop the message if the receiver is unknown. It is either a node that was removed from the
-  // group, or a new member that was not passed to set_members() yet. Raft sends the message again
-  // if it is still needed.
+  // The receiver has left the group, or is so new that we do not know it yet. Dropping the message
+  // is safe, because Raft retries.
   if (peer == nullptr) return;
   Link& link = peer->lanes[is_bulk(envelope.message) ? kBulk : kControl];
-  // Send nothing until both connections to the peer are ready: kControl, which carries heartbeats,
-  // and kBulk, which carries forwarded requests and their answers. Otherwise, a follower could hear
-  // the leader's heartbeats and start to forward requests that the leader cannot answer.
+  // Each peer has one connection for heartbeats and one for data. Require both, so that a leader
+  // does not seem healthy while it cannot send data.
   const bool ready = peer->lanes[kControl].ready && peer->lanes[kBulk].ready;
   if (!ready || link.outbound->connection->queued_bytes() > config_.peer_queue_bytes_max) {
     ++peer->dropped_count;
@@ -420,13 +417,13 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
 
 // Returns the time at which this node gives up its current attempt to connect to `peer`.
 Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
-  // Several Raft groups share this connection. If the peer has accepted any of them, the connection
-  // works, so do not time out. Our group's handshake may just be waiting behind large messages.
+  // The timeout is only for connections that have never worked. Once the peer has accepted a
+  // connection, a late reply may just mean that it is busy with large messages. So wait without a
+  // limit.
   if (link.ready || link.outbound->greeted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
-    // This node learns some of the peer's addresses from other nodes. A malicious node could send a
-    // host name whose DNS lookup hangs, to keep us from trying the real address. So the lookup has
-    // a timeout, unless there is no other address to try.
+    // If this is the peer's only address, keep waiting for DNS. Otherwise, set a timeout, so that
+    // one bad address cannot block the others.
     return addresses_of(peer).size() == 1 ? kNever
                                           : link.outbound->connection->begun_at() + kLookupTimeout;
   }
@@ -497,9 +494,8 @@ net::Hello Transport::hello_to(const Peer& peer) const {
   hello.set_group(config_.group);
   hello.set_kind(config_.kind);
   hello.set_node_id(config_.identity.node_id.value());
-  // Warning: without TLS, this id is the node's only proof of identity. Any program that listens at
-  // the peer's address receives it, and can then pose as this node. With TLS, sending it is safe,
-  // because we have already checked the receiver's certificate.
+  // The directory id is a random number that serves as our password. Warning: without TLS, a fake
+  // peer could receive it and pose as us.
   hello.set_directory_id(config_.identity.directory_id);
   hello.set_wanted_node_id(peer.id.value());
   for (const uint64_t voter : voters_) hello.add_voters(voter);
@@ -553,8 +549,8 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     const std::string error = fmt::format("node {} at {} refuses: {}", peer.id.value(),
                                           link.address, refusal_text(hello_to(peer), refusal));
     fail_link(peer, link, error);
-    // on_refused() may shut this node down. Only members of the group may cause that, so do not
-    // call it for other peers.
+    // on_refused() may conclude that this node is misconfigured, and shut it down. An outsider
+    // could abuse that. So call it only if the peer is a member of our group.
     if (peer.is_member) owner_.on_refused(refusal, error);
     return;
   }
@@ -659,8 +655,8 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   if (config_.sessions == nullptr || origin == Origin(0)) return {};
   std::string error = config_.sessions->ask(origin, monotonic_now());
   if (error.empty()) {
-    // `endpoint` works like a ticket number: we send it with the request, and the answer comes back
-    // with it. Unlike a request id, it is unique across clients.
+    // Give the request a unique id, so that we can recognise its answer later. The client's own
+    // request id may clash with another client's.
     const Endpoint endpoint = port_.new_endpoint();
     openings_[endpoint.value()] = {envelope.from, origin};
     envelope.from = endpoint;
@@ -671,9 +667,8 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   return error;
 }
 
-// If `answer` replies to a request to open a session, readdresses it to the client that asked. This
-// is needed because begin_session() gave the request a temporary sender id. Other answers are left
-// unchanged.
+// Checks whether `answer` tells a client the result of opening a session. If so, updates the
+// session count and fills in the client's address.
 void Transport::finish_opening_session(Envelope& answer) {
   // `openings_` holds the unanswered requests to open a session. Check whether `answer` belongs to
   // one of them.

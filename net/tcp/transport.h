@@ -137,7 +137,7 @@ class Transport final : public Network, private PortUser {
   // all nodes in TransportConfig::members, because each of them may be the leader that adds it.
   void set_members(MemberList list);
 
-  // Implements Network: queues a message for a peer or a client. Port::flush() sends it.
+  // Adds the message to the receiver's send queue. Call Port::flush() to actually send it.
   void send(Envelope&& envelope) override;
 
   // Connects or reconnects to peers, and gives up handshakes that take too long. Must be called at
@@ -149,10 +149,8 @@ class Transport final : public Network, private PortUser {
   // Tells all peers the number of this node's latest log write. If this node is ever restored from
   // an old backup, they can then warn it that writes are missing.
   void tell_progress(uint64_t batch);
-  // Lets this node detect that it has lost log data. The node numbers its log writes (batches) and
-  // tells its peers the latest number. This function returns the highest number that the peers have
-  // reported back, or 0 if none has. If that is 100, but the log ends at batch 90, ten batches were
-  // lost.
+  // Our log should contain at least this many batches of entries, because a peer remembers that we
+  // wrote them. Fewer means data loss. Returns 0 if unknown.
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.
@@ -199,8 +197,8 @@ class Transport final : public Network, private PortUser {
   };
   struct Peer {
     NodeId id;
-    // False if this slot is free for reuse, because its peer was removed. We mark the slot instead
-    // of erasing it, because a caller may still hold a reference to it.
+    // Whether this slot holds a peer. Slots are marked as free and reused, but never erased,
+    // because callers may still have references to them.
     bool is_known = false;
     // True if our own member list contains the peer. False if we talk to it only because another
     // node says that it is a member.

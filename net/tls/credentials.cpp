@@ -22,9 +22,8 @@ constexpr Duration kHandshakeTimePerTurn = std::chrono::milliseconds(3);
 // How many addresses add_node_origin() remembers at most. A limit is needed because nodes may keep
 // changing their IP addresses, as in Kubernetes.
 constexpr size_t kNodeOriginsMax = 64;
-// Only cheap algorithms are allowed for the TLS key exchange. An attacker could overload a node
-// with expensive ones: ffdhe8192 costs about 300 ms per message. Every TLS 1.3 program supports
-// P-256 (RFC 8446, section 9.1).
+// Allow only fast TLS key exchange algorithms, so that an attacker cannot overload us with slow
+// ones. All TLS 1.3 programs support P-256 (RFC 8446, section 9.1).
 constexpr const char* kGroups = "X25519:P-256";
 
 // Encodes `text` for use as a part of a URI: special characters are replaced by codes such as %2F.

@@ -14,8 +14,7 @@
 
 namespace tally {
 
-// The reason why connecting with TLS has failed. It is kNone if the connection worked at first, and
-// broke only after data had arrived.
+// What went wrong, if anything, while setting up TLS on a connection.
 enum class TlsTrouble : uint8_t {
   kNone,  // no failure, no TLS, or data was received before the failure
   // The TLS handshake was not completed, perhaps because the other side does not support TLS.
@@ -57,10 +56,10 @@ class Stream {
   // REQUIRES: has_tls() and not is_shaking_hands().
   std::string certificate_uris() const;
 
-  // Like recv(), but decrypts the data if the stream uses TLS. Returns the size of the data, 0 at
-  // the end of the stream, or -1 with errno set (EAGAIN: no data yet).
-  //
-  // `bytes` points to the data until this thread next calls receive() on any stream.
+  // Reads data from `fd` into `bytes`, decrypting it if necessary. Returns the number of bytes, 0
+  // on EOF, or -1 with errno set.
+  // Warning: all streams on a thread share one buffer, so `bytes` is valid only until the next
+  // receive().
   ssize_t receive(int fd, size_t bytes_max, std::string_view& bytes);
   // Sends as much of `bytes` as it can. Returns the number of bytes sent, or -1 with errno set.
   // After EAGAIN, wait until the socket is writable, and retry with data that begins with the same

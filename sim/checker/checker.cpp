@@ -144,8 +144,7 @@ class Judge {
   void count() {
     result_.op_count = grouping_.answered_count + grouping_.unknown_count;
     if (result_.verdict == CheckResult::Verdict::kOk) {
-      // The linearization consists of all answered operations, plus the unanswered ones that took
-      // effect.
+      // Count the operations that took effect even though their clients got no answer.
       result_.unknown_used_count = result_.linearization.size() - grouping_.answered_count;
     }
     result_.unknown_unspent_count = grouping_.ambiguous_count - result_.unknown_used_count;

@@ -38,8 +38,8 @@ struct CheckOptions {
   // the verdict is kUnknown. Each counter has its own budget, so its verdict does not depend on the
   // other counters in the history.
   uint64_t budget = 50'000'000;
-  // The maximum memory for the search on one counter, in bytes. Searches that run in parallel may
-  // each use this much. The operations themselves need about 200 bytes each on top of this.
+  // The search on one counter may use this many bytes. If several searches run in parallel, each
+  // may use this much. The limit does not include the operations themselves (about 200 bytes each).
   uint64_t memory_bytes = uint64_t{512} << 20;
   // After each step, the search keeps only this many states, which are sets of operations that have
   // taken effect. This number is called the beam width. A small number makes the search fast, but
@@ -57,9 +57,8 @@ struct CheckOptions {
 struct CheckResult {
   enum class Verdict : uint8_t { kOk, kViolation, kUnknown };
   Verdict verdict = Verdict::kOk;
-  // The number of operations that the verdict takes into account. Operations with the status
-  // kFailed are not included: they certainly had no effect, and their answers say nothing about the
-  // counter.
+  // The number of operations that were checked. Failed operations (kFailed) are skipped, because
+  // they neither changed a counter nor returned its value.
   uint64_t op_count = 0;
   // The number of operations that got no answer, but that the checker assumes took effect. Always 0
   // unless the verdict is kOk.

@@ -36,8 +36,9 @@ class ContradictionFinder {
     }
     std::sort(found.begin(), found.end());
     if (found.empty() || found.size() > kConsideredMax || !contradict(found)) return {};
-    // Drop the operations that the contradiction does not need: first in large chunks, then in
-    // smaller and smaller ones.
+    // `found` contains a contradiction, but usually also many irrelevant operations. So try
+    // removing a chunk of operations, and leave it out if the contradiction remains. Repeat with
+    // smaller and smaller chunks.
     for (size_t chunk = found.size(); chunk > 0; chunk /= 2) {
       for (size_t begin = 0; begin < found.size();) {
         const auto first = found.begin() + static_cast<ptrdiff_t>(begin);
@@ -95,10 +96,8 @@ class ContradictionFinder {
     states_left_ -= std::min(states_left_, cost);
   }
 
-  // Stores a simplified copy of the history in weaker_. The operations in `kept` are copied with
-  // their answers. Of the operations that are not in `kept`:
-  // - Successful increments lose their answers, so they may or may not have taken effect.
-  // - Reads and rejected increments are dropped, because they do not change the counter.
+  // Copies the history to weaker_, but keeps only the results of the operations in `kept`. All
+  // other results become unknown, so they cannot cause a violation.
   void weaken(const std::vector<uint32_t>& kept) {
     weaker_.clear();
     weaker_.history = ops_.history;
@@ -122,9 +121,8 @@ class ContradictionFinder {
     // Now copy the increments outside `kept`, marked as "may or may not have happened". We cannot
     // omit them: a read that returned 5 would look wrong without the increments that led to 5.
     for (const Completed& op : ops_.completed) {
-      // `ret_max` is the time by which all the operations that we are checking had returned. An
-      // increment that was invoked after that time cannot have changed their results, so leave it
-      // out.
+      // The operations that we are checking had all finished by the time `ret_max`. An increment
+      // that started later cannot have affected them, so skip it.
       if (!op.is_increment() || op.invoke > ret_max || is_kept(op.index)) continue;
       const Operation& whole = (*ops_.history)[op.index];
       weaker_.ambiguous.push_back({.delta = whole.delta,

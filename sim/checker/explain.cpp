@@ -18,8 +18,8 @@ size_t character_bytes(std::string_view text) {
   return bytes;
 }
 
-// Returns true if the character must be escaped in a quoted name: it is a quote or a backslash, is
-// invisible, or disturbs the text around it.
+// Returns true if `character` must be escaped when printed inside quotes. This applies to quotes,
+// backslashes, and invisible or control characters.
 bool is_unprintable(std::string_view character) {
   const auto byte = static_cast<unsigned char>(character[0]);
   if (character.size() == 1) {
@@ -29,7 +29,8 @@ bool is_unprintable(std::string_view character) {
   if (character.size() != 3 || byte != 0xe2) return false;
   const auto middle = static_cast<unsigned char>(character[1]);
   const auto last = static_cast<unsigned char>(character[2]);
-  // Match zero-width characters, line separators, and marks that change the writing direction.
+  // These byte ranges are the UTF-8 encodings of invisible formatting characters, such as the
+  // zero-width space and the right-to-left mark.
   return (middle == 0x80 && (last >= 0xa8 || (last >= 0x8b && last <= 0x8f)) && last <= 0xae) ||
          (middle == 0x81 && last >= 0xa6 && last <= 0xa9);
 }

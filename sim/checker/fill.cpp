@@ -54,8 +54,8 @@ namespace {
 // The search builds a tree of partial solutions. The root has no parent, so its Node::parent has
 // this special value.
 constexpr uint32_t kNoNode = ~uint32_t{0};
-// The approximate size of one entry of the map ChainFiller::by_height_, in bytes. Each entry is
-// charged this much against the checker's memory limit.
+// Roughly how many bytes one entry of the map by_height_ takes. Used to keep the checker within its
+// memory limit.
 constexpr uint64_t kHeightBytes = 128;
 
 // The checker groups the timed-out increments by how much they add. For example, one Level holds
@@ -71,9 +71,8 @@ std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
   std::vector<uint64_t> deltas;
   constexpr size_t kFew = 16;
   for (const PoolOp& op : pool) {
-    // Most increments share a few deltas, so skip a delta that we already have. Searching a long
-    // list would be slow, so look only at the first kFew entries. Any duplicates that slip through
-    // are removed after sorting.
+    // Skip duplicates, but compare only with the first kFew values, because a full scan would be
+    // slow. std::unique() below removes any that we miss.
     const size_t known = std::min(deltas.size(), kFew);
     if (std::find(deltas.begin(), deltas.begin() + static_cast<ptrdiff_t>(known), op.delta) ==
         deltas.begin() + static_cast<ptrdiff_t>(known)) {
@@ -123,8 +122,8 @@ class ChainFiller {
   }
 
  private:
-  // We do not know which timed-out increments took effect, so we search a tree of possibilities.
-  // Each Node is a partial solution, which adds one more step to its parent.
+  // One step in the search for a solution. It links to the previous step, so that the whole
+  // solution can be traced back at the end.
   struct Node {
     uint32_t parent;  // the shorter solution that this one extends, as an index into nodes_
     uint32_t stage;   // how far this solution gets, as an index into stages_
@@ -156,12 +155,11 @@ class ChainFiller {
   // Returns true if we can skip requirement number `s`, because meeting the next requirement
   // guarantees that this one is met too.
   bool is_implied_by_next(uint32_t s) const {
-    // Return false if there is no next element, or if it belongs to a different increase of the
-    // counter (a different `item`).
+    // We want to skip stages_[s] and check only stages_[s + 1]. That needs stages_[s + 1] to exist,
+    // and to describe the same increase of the counter.
     if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
-    // The next check demands a counter value that is at least as high. If no new increment is
-    // invoked by then, it has to manage with the same increments. So if the next check passes, this
-    // one would pass too.
+    // Return true if no further increment is invoked before the next deadline. Whatever the counter
+    // can reach by then, it can already reach now.
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
   }
 
@@ -204,7 +202,8 @@ class ChainFiller {
     used_.resize(used_.size() + levels_.size());
     std::copy_n(used_by(node), levels_.size(), used_by(candidate));
     uint64_t rest = amount;
-    // Pick the largest increments first: for 12, prefer 10 + 1 + 1 to twelve increments by 1.
+    // Use the largest increments first, as when paying with coins. This saves the small ones, which
+    // are more flexible, for later.
     for (size_t k = levels_.size(); k-- > 0 && rest > 0;) {
       // Take as many unused increments of this size as fit into `rest`. For example, if `rest` is
       // 25, take at most two increments by 10.
@@ -216,8 +215,8 @@ class ChainFiller {
     const uint64_t height = from + amount;
     uint64_t comparison_count = 0;
     bool kept = false;
-    // The increments have taken the counter exactly to `height` if `rest` is 0. Record this
-    // solution, unless we already have one that makes it redundant.
+    // If nothing remains, the chosen increments add up to exactly `amount`. Save this solution,
+    // unless an equal or better one is already known.
     if (rest == 0) {
       const auto [place, fresh] = by_height_.try_emplace(height);
       if (fresh && !budget_.hold(kHeightBytes)) return false;

@@ -31,9 +31,8 @@
 
 namespace tally::sim::checker {
 
-// A requirement such as "the counter must rise from 5 to 8 by time 100". The checker looks for
-// unanswered increments that can meet it. Counter values are converted to unsigned numbers, as
-// described in monotone.cpp.
+// If a client reads 5 and later reads 8, the counter must have risen in between. A Stage records
+// one such rise: from which value, to which value, and by when.
 struct Stage {
   // The last known value of the counter: the result of the previous successful operation, or the
   // initial value if there was none.
@@ -46,9 +45,8 @@ struct Stage {
   // increments that were invoked by time 100 can have caused the rise. `limit` is this time: the
   // latest moment at which the rise can have happened.
   int64_t limit;
-  // How many successful operations took effect before this change of the counter. For example, 3
-  // means that unanswered increments raised the counter between the third and the fourth successful
-  // operation.
+  // The position of this Stage in the history, given as the number of successful operations that
+  // come before it.
   uint32_t item;
 
   bool is_exact() const { return low == high; }

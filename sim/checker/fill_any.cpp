@@ -84,8 +84,8 @@ constexpr std::array<Pass, 4> kPasses = {{{2, 8, 64, 100},
                                           {4, 64, 256, 10'000},
                                           {kNoLimit, kNoLimit, kNoLimit, kNoLimit}}};
 
-// The search picks increments from groups (classes) of equal increments. A Part means "take `count`
-// increments from the group with the index `cls`".
+// One part of a sum: `count` increments of the same size. For example, 10 + 1 + 1 has two parts,
+// one 10 and two 1s.
 struct Part {
   uint32_t cls;
   uint32_t count;
@@ -99,11 +99,10 @@ using Choice = std::vector<Part>;
 // alternatives and marks the one being tried. The backtracking search has one Frame on its stack
 // for each such rise.
 struct Frame {
-  // The combinations of increments to try. For example, if the counter rose by 12, these could be
-  // 10 + 2 and 6 + 6.
+  // Several combinations of increments may have the right sum, such as 10 + 2 and 6 + 6 for 12. The
+  // search tries the combinations in this list one after another.
   std::vector<Choice> choices;
-  // The index of the next element of `choices` to try. If `next` is above 0, the search is
-  // currently trying choices[next - 1].
+  // Which element of `choices` to try next. 0 means that none has been tried yet.
   size_t next = 0;
   size_t released_before = 0;  // how many increments the previous gap could use (see released_)
   uint64_t held_bytes = 0;
@@ -112,8 +111,7 @@ struct Frame {
   bool tries_all = false;
 };
 
-// One row in a table of the unused increments, such as "three increments by 5 are left". The table
-// is sorted by delta, largest first.
+// An increment size that the search can still use, and how many increments of that size are left.
 struct AvailableDelta {
   uint32_t cls;
   uint64_t left;  // the number of unused increments in this class
@@ -127,9 +125,8 @@ struct AvailableDelta {
   unsigned __int128 total;
 };
 
-// Suppose that a counter went from 5 to 8, but no successful operation added the 3. Then increments
-// whose clients never got an answer must have added it. This class does the work of fill_any(): it
-// finds out which increments those could be. Call run() only once on each instance.
+// An increment that timed out may or may not have been executed. This class deduces which ones
+// were, from the values that clients saw. Call run() only once per object.
 class AnyFiller {
  public:
   AnyFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
@@ -154,8 +151,8 @@ class AnyFiller {
         return Answer::kViolation;
       }
     }
-    // This line is never reached. The loop above only repeats if its search took shortcuts and may
-    // have missed a solution. The last iteration takes no shortcuts, so it always returns.
+    // Not reached, because the last iteration of the loop always returns. The compiler cannot know
+    // that.
     return Answer::kUndecided;
   }
 

@@ -311,8 +311,8 @@ class LaneWatch {
   void add(const Operation& operation) {
     const auto [found, fresh] = lanes_.try_emplace(operation.client);
     Lane& lane = found->second;
-    // The operation is out of order if it began before the same client's previous operation
-    // returned, or if its sequence number is not higher.
+    // A client must finish each operation before it starts the next, and its sequence numbers must
+    // increase. Check both, unless this is its first operation.
     if (!fresh && (!lane.return_ns || operation.invoke_ns < *lane.return_ns ||
                    operation.sequence <= lane.sequence)) {
       in_order_ = false;
@@ -416,8 +416,8 @@ Conflict find_overlap(const History& history) {
       longest = position;
       continue;
     }
-    // The client was busy until its operation `a` returned, or forever if `a` never returned. If
-    // its next operation `b` began before then, the two overlap.
+    // Check whether the client started a new operation (`b`) while it was still waiting for an
+    // earlier one (`a`) to return.
     const bool overlap = !a.return_ns || b.invoke_ns < *a.return_ns;
     if (overlap && (found.reason.empty() || std::max(longest, position) < found.last())) {
       found = {longest, position, overlap_reason(a, b)};

@@ -1,12 +1,6 @@
-// Parses a history file. A history is a recording of what clients requested, and which answers they
-// got (core/client/history.h). Each line describes one operation in JSON.
-//
-// The checker trusts everything that a history says. So this reader never guesses or corrects
-// anything, and refuses a file that no client could have written. For example, a field that is
-// missing, unknown or given twice is an error.
-//
-// The reader does not decide whether the counters behaved correctly. That is the task of the
-// checker (sim/checker/checker.h).
+// Reads a history file, which lists the clients' requests and answers as lines of JSON. The parser
+// is strict: a missing, unknown or repeated field is an error. It does not judge whether the
+// answers are correct; checker.h does that.
 #pragma once
 
 #include <string>

@@ -96,8 +96,8 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
       // Operations are drawn as bars with a label inside. The code below would shrink the bar of a
       // zero-duration operation to nothing, so skip such operations.
       if (invoke_of(history[index]) != places_[i].time) {
-        // If one operation returns at time 100 and another starts at time 100, their bars must not
-        // overlap. So move the start of the second bar to the right.
+        // Each operation is drawn as a bar. One operation may start at the exact moment when
+        // another ends. Shift the second bar to the right, so that the bars do not overlap.
         places_[i].begin = std::max(places_[i].begin, needed);
       }
     }

@@ -59,8 +59,8 @@ class NameTable {
   // The slots of the hash table. Each slot holds a counter's ID, or kEmpty. The size of the table
   // is a power of two, and at most half of the slots are in use.
   std::vector<uint32_t> slots_;
-  // For each counter, the position of its first operation in the history. The counter's name is
-  // read from that operation when needed, so this class does not have to store a copy.
+  // For each counter, the index of the first operation that mentions it. Storing this index is
+  // cheaper than storing a copy of the counter's name.
   std::vector<uint32_t> firsts_;
   // The previous result of number_of(). Neighbouring operations often use the same counter, so
   // number_of() tries this counter first. If the name matches, it need not compute a hash.

@@ -138,9 +138,8 @@ void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) 
   }
   while (*next_late > 0 && refusals_[late_[*next_late - 1]].high >= gap.from) {
     const Refusal& refusal = refusals_[late_[--*next_late]];
-    // If "add 1, but not above 5" was refused at time 20, the counter must have reached 5 by time
-    // 20. Skip such a refusal if we already have a stricter requirement, such as "the counter must
-    // have reached 7 by time 10". `limit` is the time in that stricter requirement.
+    // Skip redundant checks. If the counter must reach 7 by time 10, there is no need to also check
+    // that it reaches 5 by time 20.
     if (refusal.ret >= limit && !stages_.empty()) continue;
     limit = refusal.ret;
     // Record how high the counter must have been when the refusal returned. For example, "add 1,
@@ -210,8 +209,9 @@ Answer MonotoneSolver::check_bounds() const {
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 
-// Finds unanswered increments that explain the values the clients saw, such as a +3 between a read
-// of 5 and a read of 8. Stores them in filling_, or the reason for a failure in why_.
+// Suppose that clients read 5 and then 8, with no successful increment in between. Increments that
+// timed out must have added the missing 3. This function finds them and stores them in filling_, or
+// explains the failure in why_.
 Answer MonotoneSolver::fill() {
   if (stages_.empty()) return Answer::kOk;
   // Look for a simple violation first. Suppose that the counter jumped from 5 to 12, but that every
@@ -245,16 +245,16 @@ Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& bud
   return fill_any(stages, pool_, budget, filling, failure);
 }
 
-// Appends the counter's operations to `order`, in the sequence in which the solver has concluded
-// that they took effect.
+// Appends the solver's result to `order`: the counter's operations, in the order in which they took
+// effect.
 void MonotoneSolver::write(Linearization& order) const {
   Linearization base;
   Linearization& out = refusals_.empty() ? order : base;
   out.reserve(out.size() + item_count_ + filling_.ops.size());
   size_t stage = 0;
   size_t filler = 0;
-  // Output the successful operations from the lowest counter value to the highest. The counter only
-  // grows, so they took effect in this order.
+  // The counter only grows. So an operation that saw 5 took effect before one that saw 8. Output
+  // the successful operations in this order, lowest value first.
   for (uint32_t p = 0; p <= item_count_; ++p) {
     // Append to `out` any unanswered increments that took effect between the previous successful
     // operation and this one.

@@ -75,8 +75,8 @@ bool MonotoneSolver::explain_never_reached(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(item(p).index);
-  // If the counter started below refusal.low, the increment might have failed its lower bound
-  // instead. These two operations alone then do not prove the violation.
+  // Claim a direct contradiction only if the counter was never below the increment's minimum
+  // (refusal.low). Below that minimum, the server would have been right to refuse the increment.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
@@ -179,8 +179,8 @@ uint32_t MonotoneSolver::first_stage_to_fail(uint32_t last) const {
   return 0;
 }
 
-// Writes the error message for a counter that rose by an amount that no combination of unanswered
-// increments can explain. The message lists those increments.
+// Writes the error message for a counter value that no increments add up to. For example, the
+// counter rose by 3, but the only increment that could have caused this was a +2.
 void MonotoneSolver::explain_fill(const FillFailure& failure) {
   const Stage& stage = stages_[failure.stage];
   const uint32_t first = first_stage_to_fail(failure.stage);
@@ -221,8 +221,8 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
       value_at(stages_[first].from), unanswered);
 }
 
-// Explains a jump to a value that no unanswered increment was allowed to produce. For example, the
-// counter rose to 12, but each of these increments says "do not exceed 10".
+// Reports that the counter exceeded its bounds. For example, clients only sent "add 1, but do not
+// exceed 10", and yet a read returned 12.
 void MonotoneSolver::explain_bounds(const Stage& stage) {
   const std::string goal = explain_goal(stage);
   const std::string from = explain_from(stage);

@@ -22,9 +22,8 @@ struct Refusal {
   // - kEarly: too early, while the counter was still too low for it.
   // - kLate: too late, when the counter was already too high for it.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
-  // A client can limit an increment to a range of counter values. The server refuses the increment
-  // if the counter is below `low` or above `high`. The solver stores both limits as unsigned
-  // numbers.
+  // A client can make an increment conditional on the counter's value. The server accepts it only
+  // if `low` <= counter <= `high`. Both limits are stored as unsigned numbers.
   uint64_t low;
   uint64_t high;
   int64_t invoke;
@@ -67,8 +66,8 @@ class MonotoneSolver {
   }
 
  private:
-  // Converts a counter value into an unsigned number, called its height. For a falling counter, the
-  // order is reversed, so that one algorithm can treat every counter as growing.
+  // Some counters only count up, and others only count down. We want one algorithm for both. So
+  // this function converts each value to an unsigned "height", which goes up in both cases.
   uint64_t height(int64_t value) const {
     const uint64_t up = static_cast<uint64_t>(value) ^ (uint64_t{1} << 63);
     return upside_down_ ? ~up : up;
@@ -81,8 +80,8 @@ class MonotoneSolver {
   const Completed& item(uint32_t p) const { return ops_.completed[keys_[p].slot]; }
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(item(p).post); }
-  // Returns the counter's value after the first `count` successful operations, or its initial value
-  // if `count` is 0. The value is encoded as an unsigned number by height().
+  // Returns the counter's value after the first `count` successful operations. If `count` is 0,
+  // that is the initial value.
   uint64_t height_after(uint32_t count) const { return count == 0 ? initial_ : post(count - 1); }
   std::string words(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return upside_down_ ? "falls" : "grows"; }
@@ -130,8 +129,9 @@ class MonotoneSolver {
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // If the unanswered increments have the limits "at most 10", "at most 20" and "at most 50", these
-  // two fields hold 10 and 50 (converted to unsigned).
+  // A client can send an increment with a limit, such as "do not exceed 10". Different increments
+  // can have different limits. These fields hold the lowest and the highest limit of all increments
+  // that timed out.
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
   // An unanswered increment can have a lower bound, such as "the result must be at least 5". If the

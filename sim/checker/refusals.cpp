@@ -1,6 +1,5 @@
-// The server refuses an increment if the result would be out of bounds. For example, it may refuse
-// "add 1, but do not exceed 10" only once the counter has reached 10. This file checks that each
-// refusal was justified, using the method described in monotone.cpp.
+// Checks that the server had a valid reason each time that it refused an increment. See
+// monotone.cpp for the algorithm.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -80,9 +79,8 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_.size();
-  // Some refusals prove that the counter was already above `h`, because the increment was refused
-  // for exceeding its upper bound. This function finds the earliest time at which such a refusal
-  // returned, and lowers `deadline` to that time.
+  // Finds the first time that the server refused an increment because the counter was above `h`,
+  // and caps `deadline` at that time.
   auto apply_refusals_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_[--next]];
@@ -102,9 +100,8 @@ bool MonotoneSolver::compute_deadlines() {
     // Suppose that operation `p` read 8 and returned at time 100. The counter only grows, so all
     // operations that saw less than 8 must have taken effect by time 100, too.
     deadline = std::min(deadline, item(p).ret);
-    // Refusals also set a deadline for the operations before `p`. Suppose that these operations
-    // took the counter to 5, and that a refusal shows that it had reached 7 by time 100. Then they
-    // must all have taken effect by time 100.
+    // Suppose that the server refused an increment at time 100 because the counter had reached 7.
+    // Then all increments that led up to 7 had happened by time 100. Lower their deadline to match.
     apply_refusals_above(height_after(p));
     deadlines_[p] = deadline;
   }

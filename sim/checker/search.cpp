@@ -91,9 +91,8 @@ class Search {
     }
     space_.write_trail(final_.states[0].trail, order);
     forget_trails(final_);
-    // First run a fast search that skips unpromising states (beam search). If it cannot decide, run
-    // an exhaustive search. The two searches share one budget of steps, so reserve a quarter of the
-    // remaining budget for the exhaustive search.
+    // We try a fast search first, and fall back to an exhaustive one. The fast search could use up
+    // the whole work budget. So set aside a quarter for the fallback.
     const uint64_t rest = budget_.states_left() / 4;
     budget_.set_aside(rest);
     PassEnd end = run_beams(order);
@@ -123,9 +122,8 @@ class Search {
     bool complete;
   };
 
-  // Frees memory by deleting the trails. A trail lists the operations that led to one state of the
-  // search. Afterwards, only the states in `layer` may still be used.
-  // REQUIRES: write_trail() has already copied their trails to the result.
+  // Frees memory by clearing the record of the steps taken so far. Call write_trail() first, or
+  // these steps are lost. Any search state that is not in `layer` becomes invalid.
   void forget_trails(Layer& layer) {
     space_.reset_trails();
     for (State& state : layer.states) state.trail = 0;
@@ -263,20 +261,15 @@ class Search {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
     }
-    // final_ is the last search state that is known to be correct. Fall back to it if there are no
-    // snapshots left to restore.
+    // If no snapshots are left, go back to final_, the last state that is known to be correct.
     const bool to_final = snapshots_.empty();
     space_.copy(to_final ? final_ : snapshots_.back().layer, layer_);
     *depth = to_final ? final_depth_ : snapshots_.back().depth;
     *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
   }
 
-  // Takes one step of the search. layer_ holds the unfinished orders of operations. This function
-  // adds one successful increment to each, and stores the results in next_layer_. Returns false if
-  // the work or memory limit is reached.
-  // - `width`: how many results the caller will keep.
-  // - `several`: whether to try combinations of unanswered increments right away, rather than only
-  //   as a last resort.
+  // Advances the search by one step. The caller will keep the best `width` results. `several`
+  // selects a slower, more thorough mode. Returns false if the work limit is reached.
   bool expand_beam(size_t width, bool several) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -293,8 +286,8 @@ class Search {
       // expanded.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
       if (layer_.states[s].spent_count >= spent_cap) continue;
-      // The checker limits its total work, so that it cannot run forever. Trying several increments
-      // at once is expensive. Count that cost first, and give up if it exceeds the limit.
+      // Trying combinations of increments is expensive, so count it against the search's work
+      // limit. Give up if the limit is reached.
       if (several && !spend(combination_cost(layer_.states[s]))) return false;
       space_.expand_directed(layer_, s, several, next_layer_);
     }
@@ -361,8 +354,8 @@ class Search {
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {
-      // `limit` measures a state's progress: all operations that returned before this time have
-      // been put in order.
+      // Pick the state that got furthest through the history. `limit` is the timestamp that it
+      // reached.
       if (state.limit > best->limit) best = &state;
     }
     return *best;

@@ -14,9 +14,8 @@ constexpr size_t kDigitCount = size_t{1} << kDigitBits;
 // radix sort.
 constexpr size_t kRadixCountMin = 4096;
 
-// Returns true if `a` must be sorted before `b`. Operations are sorted by the value that the
-// counter had before them. For equal values, reads come before increments. Otherwise, the
-// operations keep their order from the history.
+// Orders operations by the counter value that they saw. If two saw the same value, reads come
+// before increments. Remaining ties keep their original order.
 bool key_before(const SortKey& a, const SortKey& b) {
   if (a.pre != b.pre) return a.pre < b.pre;
   if (a.is_increment != b.is_increment) return a.is_increment < b.is_increment;

@@ -22,8 +22,8 @@ constexpr size_t kUnhashedMax = 16;
 
 // Returns a hash of a search state, for finding duplicates quickly.
 uint64_t hash_frontier(const State& state, const uint32_t* pending, size_t pending_count) {
-  // Two states can count as duplicates even if they disagree on which timed-out increments took
-  // effect. Duplicates must have the same hash. So leave those increments out of the hash.
+  // Hash only fields that same_frontier() compares, so that any two states that it considers equal
+  // get the same hash.
   const uint64_t seed = static_cast<uint64_t>(state.value) * 0x9E3779B97F4A7C15U + state.next;
   return XXH3_64bits_withSeed(pending, pending_count * sizeof(uint32_t), seed);
 }
@@ -118,8 +118,8 @@ void StateSpace::make_start(Layer& layer) {
   add_scratch(layer, 0);
 }
 
-// Advances the current search state as far as possible without changing the counter. For example,
-// if the counter is 5, it executes the waiting reads that returned 5.
+// Moves the search forward over the operations that need no guessing. For example, if the counter
+// is 5 and a read that returned 5 is next, it marks that read as done.
 void StateSpace::settle() {
   // Applying one operation can unblock another, so repeat until nothing changes.
   do {
@@ -142,16 +142,15 @@ void StateSpace::enable() {
   }
 }
 
-// Reads and rejected increments do not change the counter, so it never hurts to replay them early.
-// This function replays those that fit the current value. If there are none, it returns false, and
-// scratch_candidates_ holds the increments that fit.
+// Marks reads and rejected increments as done if their answers match the counter's current value.
+// Returns true if there were any. Also refreshes scratch_candidates_.
 bool StateSpace::take_observers() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
   }
   size_t match_count = 0;
-  // A quick first filter, branch-free for speed: if the counter is 5, drop every pending operation
-  // that reported seeing another value.
+  // A fast first pass, written without branches: list the pending operations that might match the
+  // counter's current value. The next loop checks them properly.
   for (uint32_t i = 0; i < scratch_pending_.size(); ++i) {
     const SearchOp& op = ops_[scratch_pending_[i]];
     scratch_candidates_[match_count] = i;
@@ -186,9 +185,8 @@ void StateSpace::take_increment(uint32_t p) {
   push_trail_op(ops_[p].index);
 }
 
-// Returns true if `state` matches scratch_, the search state that is being built, in two ways:
-// - The counter has the same value.
-// - The same operations have taken effect. Increments with an unknown outcome are not compared.
+// Returns true if `state` and scratch_ have made the same progress: they have the same counter
+// value, and the same operations left to process.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
   // Compare the plain numbers first, because that is cheap. The slow comparison of the lists runs
   // only if they all match.
@@ -207,8 +205,8 @@ bool StateSpace::spent_no_more(const uint32_t* used) const {
   return true;
 }
 
-// Records that the search has executed the operation at position `index` in the history. If memory
-// runs out, sets full_ instead.
+// Like trail_ops_.push_back(index), but respects the checker's memory limit. If the limit is
+// reached, it appends nothing and sets full_.
 void StateSpace::push_trail_op(uint32_t index) {
   if (trail_ops_.size() == trail_ops_.capacity() && !budget_.make_room(trail_ops_, 1)) {
     full_ = true;
@@ -217,9 +215,9 @@ void StateSpace::push_trail_op(uint32_t index) {
   trail_ops_.push_back(index);
 }
 
-// Reserves memory in the vectors of `layer`, so that one more search state can be added. That state
-// needs `pending_count` elements in layer.pending, and `candidate_count` elements in
-// layer.candidates. Returns false if there is not enough memory.
+// A search state is stored across several vectors, and the checker has a memory limit. So before
+// adding a state, this function reserves space in all of these vectors. It returns false if there
+// is not enough memory.
 bool StateSpace::make_room(Layer& layer, size_t pending_count, size_t candidate_count) {
   return budget_.make_room(layer.states, 1) && budget_.make_room(layer.pending, pending_count) &&
          budget_.make_room(layer.candidates, candidate_count) &&
@@ -313,9 +311,8 @@ void StateSpace::rebuild_table(Layer& layer) {
   for (size_t s = 0; s < layer.states.size(); ++s) put_into_table(layer, s);
 }
 
-// Copies the search state layer.states[s] into scratch_, as the starting point for a new state.
-// `skip` is the position of one pending operation to leave out of the copy, or kNone to leave out
-// nothing.
+// Copies layer.states[s] into scratch_, so that the caller can modify it. Element `skip` of the
+// state's `pending` list is not copied; pass kNone to copy everything.
 void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   scratch_ = layer.states[s];
   const uint32_t* begin = layer.pending.data() + scratch_.pending_begin;
@@ -364,9 +361,8 @@ std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
           static_cast<size_t>(high - classes_.begin())};
 }
 
-// Returns true if increment `other` makes the same change as increment `p` (such as from 5 to 7),
-// but finished earlier. If both could come next, it is enough to try `other`: any valid order that
-// starts with `p` stays valid if the two are swapped.
+// Returns true if increment `other` is a duplicate of increment `p`, but finished earlier. The
+// search saves time by trying only the earliest duplicate.
 bool StateSpace::covers(uint32_t other, uint32_t p) const {
   const SearchOp& x = ops_[other];
   const SearchOp& y = ops_[p];
@@ -414,14 +410,14 @@ void StateSpace::expand_closure(Layer& layer, size_t s) {
   }
 }
 
-// Returns how many equal increments (at least two) add up to `missing`, or 0 if that is impossible.
-// For example, it takes 3 increments of +2 to make 6.
+// Can two or more identical increments add up to exactly `missing`? If so, returns how many are
+// needed. If not, returns 0.
 uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128 missing) const {
   const AmbiguousClass& cls = classes_[c];
   const __int128 count = missing / cls.delta;
   const uint32_t used = layer.used[s * classes_.size() + c];
-  // Give up unless `missing` is an exact multiple of the delta and enough increments are left. A
-  // count of 1 is handled elsewhere.
+  // To raise the counter by 6 in steps of 2, we need three unused increments. Give up if we have
+  // too few, or if the steps do not add up exactly. The caller handles the case of a single step.
   if (count < 2 || count * cls.delta != missing || count > cls.invokes.size() - used) return 0;
   const uint32_t whole = static_cast<uint32_t>(count);
   // `limit` is the deadline for these increments to take effect. Fail if the last of them had not
@@ -590,9 +586,8 @@ void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
   for (const Layer* layer : layers) {
     for (const State& state : layer->states) places[state.trail] = 1;
   }
-  // Each trail (a list of operations) stores only what it adds to its parent trail. So if a trail
-  // is marked to be kept, mark its parent too. Parents come first in trails_, so one backward pass
-  // reaches all ancestors.
+  // If an entry is marked to be kept, mark its parent too. Loop backward, because parents are
+  // stored before their children.
   for (size_t t = trails_.size(); t-- > 1;) {
     if (places[t] != 0) places[trails_[t].parent] = 1;
   }

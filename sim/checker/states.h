@@ -119,8 +119,8 @@ struct Layer {
   // Every search state needs a list of the operations that may come next. To avoid one allocation
   // per state, all these lists share this vector. Each element is an index into StateSpace::ops().
   std::vector<uint32_t> pending;
-  // The increments that the search should try next. Each search state has its own range in this
-  // vector (see State).
+  // Each search state has a list of increments to try next. Allocating a vector for every list
+  // would be slow. So all the lists are concatenated here.
   std::vector<uint32_t> candidates;
   // How many unanswered increments of each kind have taken effect in each state. This is a table
   // with one row per state, stored row by row.
@@ -159,8 +159,8 @@ class StateSpace {
   // Pass this to set_variant_count_max() to remove the limit. An exhaustive search needs this,
   // because any limit could make it miss a solution.
   static constexpr size_t kNoLimit = ~size_t{0};
-  // Limits how many alternative explanations the search keeps for the same counter value, such as
-  // "+5" and "+2, +3". A low limit is faster, but may miss a solution.
+  // If the counter rose by 5, the cause could be +5, or +2 and +3, and so on. This sets how many
+  // such alternatives the search tries. Fewer is faster, but may miss a solution.
   void set_variant_count_max(size_t count) { variant_count_max_ = count; }
 
   // Makes the search's starting state the only element of `layer.states`.
@@ -171,8 +171,9 @@ class StateSpace {
     return state.next == ops_.size() && state.pending_count == 0;
   }
 
-  // Takes one step of the search from layer.states[s]. Several successful increments may be able to
-  // come next. This function tries each one, and adds the resulting states to `next`.
+  // When increments ran concurrently, we do not know which one took effect first. So this function
+  // tries each possibility, starting from layer.states[s], and stores the resulting states in
+  // `next`. It ignores increments that failed or timed out.
   void expand_completed(const Layer& layer, size_t s, Layer& next);
   // An increment that timed out may still have taken effect. This function tries each such
   // increment, starting from layer.states[s], and adds the resulting states to `layer`.
@@ -213,16 +214,14 @@ class StateSpace {
   struct Trail {
     // The position of the earlier trail in trails_.
     uint32_t parent;
-    // A trail is a list of operations. It stores only those that come after its parent trail: if
-    // the parent is "A, B", then "A, B, C" stores just C. These operations are in trail_ops_, in
-    // the range [begin, end).
+    // This struct holds a list of operations. The list is stored in the shared vector trail_ops_,
+    // from index `begin` up to, but not including, `end`.
     uint32_t begin;
     uint32_t end;
   };
 
-  // Suppose that the counter was 3, and then a read returned 9. Three increments of +2 that never
-  // got an answer would explain this. A Batch is such a group of unanswered increments, which the
-  // search applies in one step.
+  // Timed-out increments that together explain a change of the counter. For example, +1 and +5
+  // explain a change from 3 to 9.
   struct Batch {
     // The batch begins with `first_count` identical increments from classes_[first_class].
     size_t first_class;
@@ -256,8 +255,8 @@ class StateSpace {
   void add_several(Layer& layer, size_t s, size_t i, Layer& next);
   void add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
 
-  // The search records every path that it tries, and sometimes deletes the obsolete records. With
-  // fewer entries than this, such a cleanup is not worth the time.
+  // Do not garbage-collect the stored search paths until they have this many entries. With fewer,
+  // there is too little memory to gain.
   static constexpr size_t kTrailCountMany = size_t{1} << 16;
 
   const int64_t initial_;
@@ -282,16 +281,17 @@ class StateSpace {
   // before using it.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
-  // The increments that the search can try next, as indexes into scratch_pending_. Only the first
-  // scratch_.candidate_count elements are valid.
+  // The search collects here the increments that it can try next. To save time, this vector never
+  // shrinks, so do not rely on its size(). The number of valid elements is
+  // scratch_.candidate_count.
   std::vector<uint32_t> scratch_candidates_;
   std::vector<uint32_t> scratch_used_;
   // Temporary buffers. They are members only so that their memory is reused between calls.
   std::vector<uint32_t> best_;
   std::vector<uint32_t> ranking_;
   Layer kept_;
-  // The size that trail_ops_ had before the search began to build the new State. If that State is
-  // discarded, the vector is cut back to this size.
+  // While the search tries out a step, it appends operations to the vector trail_ops_. It may have
+  // to undo that step. So it saves the vector's old size here.
   uint32_t trail_begin_ = 0;
 };
 

@@ -94,9 +94,9 @@ size_t first_duplicate(const History& history, std::vector<size_t>& order) {
   return first;
 }
 
-// Finds two operations of the same client that overlap in time. Returns their positions in the
-// history, the greater one first, or (kNone, kNone) if there is no overlap.
-// REQUIRES: `order` contains the numbers 0 to history.size() - 1. The function reorders them.
+// If a client ran two operations at the same time, returns their indexes, the larger one first.
+// Otherwise, returns (kNone, kNone).
+// REQUIRES: `order` holds all indexes of `history`. It gets sorted.
 std::pair<size_t, size_t> first_overlap(const History& history, std::vector<size_t>& order) {
   auto end_of = [&](size_t index) {
     return history[index].return_ns.value_or(std::numeric_limits<int64_t>::max());
@@ -164,13 +164,12 @@ class Replay {
     invoke_max_ = std::numeric_limits<Wide>::min();
   }
 
-  // Replays `op`, the next operation in the order that the checker has found. Returns an error
-  // message if the operation cannot have taken effect at this point, and otherwise null.
+  // Checks that `op` can be the next operation, and applies it to the counter. Returns null on
+  // success, or an error message.
   const char* step(const Operation& op) {
     if (op.status == Status::kFailed) return "failed, but takes effect";
-    // Check that the order respects real time: if `op` returned before another operation was
-    // invoked, then `op` must come first. invoke_max_ is the latest invocation time among the
-    // operations replayed so far.
+    // If `op` finished before another operation started, `op` must come first. Check this rule,
+    // with some tolerance for clock error.
     const Wide error = options_.max_clock_error_ns;
     if (op.status != Status::kUnknown && Wide{*op.return_ns} + error < invoke_max_) {
       return "returned before an operation ahead of it was invoked";
@@ -193,9 +192,8 @@ class Replay {
   }
 
  public:
-  // Checks that the replayed operations were grouped by counter. For the counters a and b, the
-  // sequence "a, a, b" is fine, but "a, b, a" is not. Returns the name of the scattered counter
-  // (here "a"), or an empty string if there is none.
+  // All operations on one counter must be listed together. Returns the name of a counter that
+  // breaks this rule, or an empty string.
   std::string scattered_counter() {
     std::sort(counters_.begin(), counters_.end(),
               [](const std::string* a, const std::string* b) { return *a < *b; });

@@ -16,8 +16,8 @@ namespace tally::sim {
 
 class ForeignCluster final : public Cluster {
  public:
-  // Creates one simulated host for each node of `system`. `is_traced` is true if the run records a
-  // trace. Without a trace, the nodes need not format any texts for it.
+  // Creates a cluster that runs `system`, with one simulated host per node. Pass true for
+  // `is_traced` if the nodes should write trace messages.
   ForeignCluster(const HostEnv& env, std::unique_ptr<System> system, bool is_traced)
       : system_(std::move(system)) {
     for (uint32_t number = 0; number < env.params.nodes(); ++number) {

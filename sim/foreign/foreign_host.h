@@ -15,10 +15,8 @@
 
 namespace tally::sim {
 
-// The simulator can inject a fault right after an event, for example crash a node that has just
-// become the leader. Tally's nodes report such events themselves, but other Raft implementations do
-// not. This array lists the events that ForeignHost can detect for them, by watching a node's
-// status.
+// The events that the simulator can detect in any Raft implementation. A test can use them as
+// triggers, as in "crash the node that becomes leader".
 inline constexpr std::array kGeneralNotes = {NoteKind::recovered,
                                              NoteKind::higher_term_seen,
                                              NoteKind::became_candidate,
@@ -37,8 +35,8 @@ inline constexpr std::array kGeneralNotes = {NoteKind::recovered,
 
 class ForeignHost final : public Host, private NodeEnv {
  public:
-  // Creates a simulated host for one node of `system`. `is_traced` is true if the run records a
-  // trace. Without a trace, the node need not format any texts for it.
+  // Creates the simulated computer for one node of `system`. If `is_traced` is false, the node can
+  // save time by not formatting trace messages.
   ForeignHost(const HostEnv& env, uint32_t number, System& system, Oracles& oracles,
               bool is_traced);
 
@@ -79,9 +77,8 @@ class ForeignHost final : public Host, private NodeEnv {
   void trace(std::string_view text) override;
   void violate(std::string_view rule, std::string details) override;
 
-  // Returns true if the simulated process has stopped or crashed. The node's code may still be
-  // running, because the simulator cannot abort a function call halfway. The host must then ignore
-  // everything that the node does.
+  // Returns true if the node has stopped or crashed. From then on, the host ignores the node's
+  // calls, because a dead process could not make them.
   bool has_ended() const { return has_stopped_ || is_crashing(); }
   void note(NoteKind kind, std::string_view format, uint64_t a, uint64_t b = 0);
   void note_role(const NodeStatus& now);

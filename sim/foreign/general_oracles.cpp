@@ -70,9 +70,8 @@ void GeneralOracles::check_leader(const Subject& subject, const NodeStatus& stat
   }
 }
 
-// Checks that this node has committed the same entries as all other nodes. The entries up to the
-// index `checked` were checked earlier. The last of them is checked again, in case the node has
-// overwritten it since then.
+// Checks that this node's committed entries match those of the other nodes. Starts at index
+// `checked`, because the earlier entries have already been compared.
 void GeneralOracles::check_committed(const Subject& subject, const NodeStatus& status,
                                      LogIndex checked) {
   if (status.commit_index > status.last_index) {

@@ -38,8 +38,7 @@ class GeneralOracles final : public Oracles {
  private:
   // An entry that at least one node has committed.
   struct Committed {
-    // The first node that was seen with this committed entry in its log, or kNoNode if the
-    // simulator has not seen the entry yet.
+    // The first node known to have committed this entry, or kNoNode if none is known yet.
     NodeId node;
     // The term in which that node committed the entry.
     Term committed_in;

@@ -57,8 +57,7 @@ struct SystemAnswer {
   };
   uint64_t number = 0;
   Result result = Result::kDone;
-  // The state machine's reply, as written by Counters::apply() or Counters::read(). Used only if
-  // `result` is kDone or kRefused.
+  // The state machine's reply for the client. Ignored unless `result` is kDone or kRefused.
   std::string reply = {};
   // The node that the client should ask next, if this node knows one. Used only if `result` is
   // kNotApplied or kUnknown.
@@ -134,8 +133,8 @@ class SystemNode {
   // it. The simulator passes only indexes that status() has reported as being in the log.
   virtual LogEntry entry(LogIndex /*index*/) const { return {}; }
   virtual std::string entry_text(LogIndex /*index*/) const { return "an entry"; }
-  // Returns the node's state machine, with all entries that it has applied so far. Returns null if
-  // the node does not use the class Counters.
+  // Returns this node's state machine, so that the simulator can inspect it. Returns null if the
+  // state machine is not a Counters object.
   virtual const Counters* counters() const { return nullptr; }
   // Returns the voters of the group, as far as this node knows them. The result nullopt means that
   // the voters never change.
@@ -155,8 +154,8 @@ class SystemNode {
   virtual void change_voters(const std::vector<NodeId>& /*voters*/) {}
 };
 
-// The system under test. Each run has its own object of this class, which outlives all nodes. So a
-// check that compares several nodes can keep its data in this object.
+// The system under test. Each run has one System object, which outlives all nodes, so it can hold
+// data that they share.
 class System {
  public:
   virtual ~System() = default;
@@ -184,10 +183,8 @@ using MakeSystem = std::function<std::unique_ptr<System>()>;
 void set_system(MakeSystem make);
 // Returns true if the simulator is testing a user's own system instead of Tally.
 bool has_own_system();
-// Creates the adapter that connects the system under test to the simulator. The result is:
-// - your own adapter, if you have called set_system();
-// - otherwise Tally's adapter, if the run has several Raft groups;
-// - otherwise null, because Tally with one group needs no adapter.
+// Creates the System object for a run. Only custom systems (see set_system()) and runs with several
+// Raft groups need one. For an ordinary Tally run, returns null.
 std::unique_ptr<System> make_system(const Params& params);
 
 }  // namespace tally::sim

@@ -1,5 +1,5 @@
-// The parts that the web pages of tallysim have in common. Each page is one self-contained file
-// that works offline, except that the page of `tallysim play` talks to the debugger's web server.
+// Common code for building the simulator's HTML pages. Styles and scripts are embedded in each
+// page, so nothing is loaded from the internet.
 #pragma once
 
 #include <span>
@@ -20,10 +20,10 @@ std::span<const PageFile> page_files();
 // REQUIRES: the file exists.
 std::string_view page_file(std::string_view name);
 
-// Builds the beginning of an HTML page, including the whole <head>.
-// - `title` is plain text, which this function escapes.
-// - `style` is a CSS file to embed, in addition to shared.css.
-// - `is_served` lets the page send requests to the web server that it came from.
+// Returns the start of an HTML page, up to </head>.
+// - `title`: the page title, as plain text.
+// - `style`: the name of a CSS file to embed.
+// - `is_served`: true if the page needs to talk to its web server.
 std::string page_head(std::string_view title, std::string_view style, bool is_served = false);
 
 // Escapes text for use in HTML, both between tags and in attributes. Control characters are

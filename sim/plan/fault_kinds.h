@@ -56,11 +56,11 @@ struct FaultTraits {
   // a quorum of the nodes stays undamaged, so that no committed entry is lost. The parameter
   // faults.damage_majority turns this protection off.
   bool damages = false;
-  // True if the fault does not act when it begins, but waits for a certain disk call or message. If
-  // no such call or message comes, the fault has no effect.
+  // True if the fault waits for a disk call or a message, as in "fail the next sync". If none
+  // comes, nothing happens.
   bool waits_for_call = false;
-  // True if the fault is an instant action, such as a clock jump. Its duration is normally ignored.
-  // But if Fault::period_ms is set, the action is repeated until the duration is over.
+  // True if the fault is an instant action, such as a clock jump, that leaves nothing to undo
+  // later. Fault::period_ms can make the action repeat.
   bool at_once = false;
 };
 

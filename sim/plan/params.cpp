@@ -337,8 +337,8 @@ Params draw_params(uint64_t seed) {
       entry_capacity(params) / 3, 20, swarm.one_of("workload.think_us_max", {400, 1000, 2500}));
   const int64_t lanes = workload.clients() * workload.pipeline();
   workload.set_think_us_max(2 * params.duration_ms() * 1000 * lanes / operations);
-  // Make the clients' retry timeout long enough that retries use at most a third of the cluster's
-  // capacity. Otherwise, retries could keep the cluster overloaded forever.
+  // On a slow cluster, make the clients wait longer before they retry. Otherwise, their retries
+  // could keep the cluster overloaded forever.
   workload.set_attempt_timeout_ms(
       std::max(workload.attempt_timeout_ms(),
                3 * params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
@@ -352,8 +352,8 @@ Params draw_params(uint64_t seed) {
   // - An administrator replaces a node whose data is lost.
   auto& faults = *params.mutable_faults();
   if (params.spares() > 0) {
-    // Let the clients get some work done before the first fault. The faults below can stop the
-    // group forever, and the run would then test nothing.
+    // Start the run without faults, so that some requests succeed. Otherwise, an early fault could
+    // stop the cluster for good, leaving nothing to check.
     faults.set_calm_start_ms(15 * election_ms);
     faults.set_change_members(swarm.one_of("faults.change_members", {2, 8}));
     if (params.nodes() >= traits_of(NEW_DISK).nodes_min) {

@@ -14,8 +14,8 @@ namespace tally::sim {
 // are no faults, and no messages are lost or duplicated.
 Params calm_params();
 
-// Chooses all parameters at random. Each seed gets its own cluster size, timing, message loss and
-// mix of faults (swarm testing). At least one group of faults is always enabled.
+// Turns `seed` into a random configuration: cluster size, timing, message loss and which faults
+// occur (at least one kind). The same seed always gives the same result.
 Params draw_params(uint64_t seed);
 
 // Adjusts `params` for a state machine with large snapshots. If sending them would be too slow to

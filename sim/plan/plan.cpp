@@ -37,8 +37,8 @@ enum class Aspect : uint64_t {
   kAtWorst,
 };
 
-// An arbitrary id for the random decision whether to restart all nodes at the end of a run. It must
-// differ from the per-node ids 0, 1, 2, ...
+// A hash salt for the random choice between restarting all nodes and restarting only a majority.
+// Any value works that no other choice uses.
 constexpr int64_t kAllHealedKey = 1000;
 
 // Makes the random choices for a run's faults. If all faults shared one random generator, changing
@@ -90,8 +90,8 @@ class Drawer {
     }
   }
 
-  // Adds random nodes to `side`, one side of a network partition: at least one node, but never all.
-  // The node `excluded` is never chosen (0 excludes none).
+  // A network partition splits the nodes into two non-empty sides. This function picks one side at
+  // random, and adds its nodes to `side`. It never picks the node `excluded`, if one is given.
   // REQUIRES: the cluster has at least two nodes.
   void add_side(uint64_t entry, google::protobuf::RepeatedPtrField<Target>& side,
                 int64_t excluded = 0) const {
@@ -188,8 +188,8 @@ void fill(const Drawer& drawer, uint64_t entry, const Params& params, Fault& fau
       fault.set_period_ms(drawer.period_ms(entry));
       break;
     case FALSE_ALARM:
-      // Choose the node that is falsely reported as dead. Then, if there are other nodes, choose
-      // which of them get this report.
+      // In a false alarm, some nodes are wrongly told that another node is dead. First pick the
+      // "dead" node. Then pick who is told, unless the cluster has only one node.
       drawer.target_one(entry, fault);
       if (alone) break;
       if (drawer.between(entry, Aspect::kAmount, 0, 1) == 0) {
@@ -324,8 +324,8 @@ bool is_certain(const Fault& fault, const Params& params) {
   if (params.nodes() - params.spares() < traits.nodes_min) return false;
   const bool by_role = std::any_of(fault.target().begin(), fault.target().end(),
                                    [](const Target& target) { return target.has_role(); });
-  // This fault begins at time 0, when no node has started yet. So no node can be paused, and no
-  // node has a role such as LEADER.
+  // At time 0, no node is running yet. So a fault cannot pause a node, or find one by its role
+  // (such as the leader).
   if (fault.trigger().at_ms() == 0 && (by_role || fault.kind() == PAUSE)) return false;
   // A BRIDGE fault splits the cluster into two groups, which cannot reach each other, but can both
   // reach the target node. It has no effect if one of the groups is empty.
@@ -341,8 +341,8 @@ bool is_certain(const Fault& fault, const Params& params) {
 void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
   const auto certain = [&](const Fault& fault) { return is_certain(fault, params); };
   if (plan.empty() || std::any_of(plan.begin(), plan.end(), certain)) return;
-  // No fault in the plan is sure to have an effect, so the run might test nothing. Replace the last
-  // fault with a crash at a fixed time.
+  // If we get here, the run could end without any fault taking effect. Such a run would test
+  // nothing. So overwrite the last fault with a crash, which always takes effect.
   const Fault drawn = plan.back();
   Fault& crash = plan.back();
   crash.Clear();
@@ -365,9 +365,8 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   std::vector<std::pair<uint64_t, int64_t>> drawn;
   for (int64_t node = 1; node <= params.nodes(); ++node) drawn.emplace_back(bits(node - 1), node);
   std::sort(drawn.begin(), drawn.end());
-  // In half of the runs, bring back all nodes instead of just a majority. Always bring back all
-  // nodes if new nodes can join during the run, because we cannot know in advance which nodes will
-  // form a majority.
+  // Flip a coin: must the cluster recover with all nodes running, or with only a majority? If
+  // membership can change, use all nodes, because any could be needed.
   const bool all = bits(kAllHealedKey) % 2 == 0 || params.spares() > 0;
   const size_t count = all ? drawn.size() : drawn.size() / 2 + 1;
   std::vector<int64_t> healed;
@@ -401,8 +400,7 @@ void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
       for (Target& target : *side) {
         if (target.role() != RANDOM_FOLLOWER || target.has_pick()) continue;
         const int64_t last = std::max<int64_t>(0, params.nodes() - 2);
-        // Choose now which follower the fault will hit, so that the run itself needs no random
-        // choice.
+        // Choose at random which follower the fault will hit, and save this choice in the plan.
         target.set_pick(drawer.between(static_cast<uint64_t>(fault.id()), Aspect::kPick, 0, last));
       }
     }
@@ -431,7 +429,7 @@ std::optional<NoteKind> note_named(std::string_view name) {
 
 bool has_end(const Fault& fault) {
   const FaultTraits& traits = traits_of(fault.kind());
-  // An action such as a clock jump has no duration, unless it repeats every `period_ms`.
+  // An instant fault, such as a clock jump, has no end time, unless it repeats periodically.
   if ((traits.at_once && !fault.has_period_ms()) ||
       // Damaging a disk takes no time, so such a fault normally has no duration. But if its
       // `restart` flag is set, the node also crashes, and stays down for the fault's duration.

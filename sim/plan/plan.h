@@ -27,8 +27,8 @@ std::vector<Fault> draw_plan(uint64_t seed, const Params& params);
 // assumes that no other fault interferes, for example by crashing the same node first.
 bool is_certain(const Fault& fault, const Params& params);
 
-// If no fault in the plan is sure to have an effect (see is_certain()), replaces the last fault
-// with a crash, even if the parameters allow no crashes. An empty plan stays empty.
+// Ensures that at least one fault really happens, so that the run tests something. May replace the
+// last fault with a crash, even if crashes are disabled. Does nothing to an empty plan.
 void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
 // The limit for the start times and durations of faults, in milliseconds (about 11 days). This is
@@ -56,7 +56,8 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params);
 struct PlanError {
   // The error message, or empty if the description is valid.
   std::string text;
-  // The path of the wrong field, such as "target[1].node". Empty if no single field is to blame.
+  // The field that caused the error, such as "target[1].node". Empty if the error is not about one
+  // particular field.
   std::string field;
   bool empty() const { return text.empty(); }
 };
@@ -65,8 +66,8 @@ struct PlanError {
 // are valid.
 PlanError repeat_error(const Fault& fault);
 
-// Checks every fault, and sets each missing id to the fault's position, counted from 1. Returns the
-// first error, and sets `culprit` to that fault's index in `plan`.
+// Fills in missing fault ids and validates the faults. On an error, `culprit` is the index of the
+// first invalid fault.
 PlanError complete_plan(std::vector<Fault>& plan, const Params& params, size_t& culprit);
 
 // Returns true if the fault stops its target nodes, and they stay down until the fault ends.

@@ -14,8 +14,8 @@
 namespace tally::sim {
 namespace {
 
-// The maximum sum of all clock jumps in a plan, in milliseconds. Without this limit, the time that
-// a clock shows might not fit into 64 bits as a number of nanoseconds.
+// All clock jumps in a plan may add up to at most this many milliseconds. More could overflow a
+// clock, which counts nanoseconds in 64 bits.
 constexpr int64_t kJumpsMsMax = 1000 * kPlanMsMax;
 
 // Checks a time in a plan. It must be between `least` and kPlanMsMax milliseconds, because a larger

@@ -259,8 +259,8 @@ std::string first_error(const Items& items, std::string_view prefix, int& culpri
   for (culprit = 0; culprit < items.size(); ++culprit) {
     const std::string error = check(items[culprit]);
     if (error.empty()) continue;
-    // Tell the user which item of the list is wrong. `prefix` says what the items are called, such
-    // as "operation". An error in the third item then reads "operation 3 <error>".
+    // The list may be long, and the user needs to know which item is wrong. So put a label such as
+    // "operation 3" in front of the error. People count from 1, so add 1 to the index.
     return prefix.empty() ? error : fmt::format("{} {} {}", prefix, culprit + 1, error);
   }
   return {};
@@ -340,8 +340,8 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
                              ScenarioPart* culprit) {
   Scenario plain = scenario;
   plain.clear_varied();
-  // The scenario must be valid as written, because we derive a random variation from it. It must
-  // also be valid with the user's --set options.
+  // Before we randomize the scenario, make sure that it has no errors, both without and with the
+  // user's --set options.
   std::string error = make_run_spec(plain, seed, {}, spec, culprit);
   if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;
@@ -400,13 +400,13 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   Params base = scenario.swarm() ? draw_params(seed) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;
-  // The default parameters suit Tally, but not every system. For example, they may enable faults
-  // that another system cannot handle. So adapt them to the system and state machine under test.
+  // If we are testing a system other than Tally, adjust the default parameters, for example to turn
+  // off faults that it cannot survive.
   const std::unique_ptr<System> system = make_system(spec.params);
   if (system != nullptr) fit_params(*system, base);
   if (!has_counters(spec.params)) fit_to_larger_state(base);
-  // Compute the run's parameters again, because the lines above may have changed the starting
-  // values in `base`.
+  // We have just adjusted the default parameters for the system under test. The user's own settings
+  // must still override these defaults. So apply the user's settings again.
   combine_params(base, scenario, assignments, spec.params);
   error = params_error(spec.params);
   if (error.empty() && spec.params.groups() > 1 && !has_counters(spec.params)) {
@@ -424,8 +424,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   spec.plan = draw_plan(seed, spec.params);
   make_certain(seed, spec.params, spec.plan);
   if (system != nullptr) fit_plan(*system, spec.plan);
-  // For each fault in the plan, its index in the scenario's list of faults, for use in error
-  // messages. Randomly generated faults get 0.
+  // If a fault turns out to be invalid, we want to show the user where it was defined. So we
+  // remember each fault's index in the scenario file. Randomly generated faults just get 0.
   std::vector<int> places(spec.plan.size(), 0);
   PlanError wrong;
   for (int place = 0; place < scenario.fault_size(); ++place) {

@@ -32,8 +32,7 @@ enum class Stream : uint64_t {
   // Random numbers for the short delay between a message's arrival and its processing. Messages
   // that arrive during this delay are processed together, as a group.
   kGrouping = 7,
-  // Random numbers for election timeouts. Each node gets one number, and uses it as the seed for
-  // all its timeouts.
+  // Provides each node with a seed for its random election timeouts.
   kElection = 8,
   // Random numbers for the ids of the nodes' data directories. A node that loses its directory gets
   // a new id, so that the other nodes can notice the loss.
@@ -44,8 +43,8 @@ enum class Stream : uint64_t {
   // Random numbers for choosing which nodes are restarted and reconnected at the end of a run, to
   // test that the cluster recovers.
   kPhase = 11,
-  // The stream of random numbers that decides whether a client notices a node's crash immediately.
-  // This is decided separately for each client and each crash.
+  // Random numbers that decide how a client learns that a node has crashed: at once from a broken
+  // connection, or later from a timeout.
   kCrash = 12,
   // Random numbers for creating variations of the hand-written test scenarios, for example by
   // making a crash happen a little later (see sim/plan/variations.h).

@@ -20,11 +20,8 @@ enum class UnknownFields : bool { kRefused = false, kAccepted = true };
 // are counted from 1.
 class TextPlaces {
  public:
-  // Returns "file:line:column: " for the field at `path`, or "" if the field is missing. These
-  // three calls all find the same field:
-  // - of("fault[0].target[2]")
-  // - of("fault[0].target", 2)
-  // - of("fault.target", 2), because an omitted index is 0
+  // Returns where the field `path` is in the text, as "file:line:column: ", or "" if it is missing.
+  // For a list, `index` selects the element.
   std::string of(std::string_view path, int index = 0) const;
   // Works like changing into a subdirectory: the returned object looks up names inside `field`. So
   // inside("target").of("node") finds the field "target.node".
@@ -47,7 +44,8 @@ class TextPlaces {
 std::string parse_text(std::string_view text, std::string_view name, UnknownFields unknown,
                        google::protobuf::Message& message, TextPlaces* places = nullptr);
 
-// Returns the message as text. Each field is printed on a single line if its value is short enough.
+// Converts `message` to protobuf text format. A nested message is printed on one line if it fits in
+// 100 columns.
 std::string print_text(const google::protobuf::Message& message);
 
 }  // namespace tally::sim

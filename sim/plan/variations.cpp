@@ -70,9 +70,9 @@ void change_times(VariationDrawer& drawer, Fault& fault) {
   if (fault.by_ms() > 1) fault.set_by_ms(drawer.changed(fault.by_ms()));
 }
 
-// `drawn` holds random parameters. This function copies the ones about client behaviour into
-// `params`. It leaves out the number of clients and their speed, because a scenario may work only
-// with a certain load.
+// We want the clients to behave differently in each run. So this function copies random client
+// settings from `drawn` to `params`. It does not change the number of clients or their speed,
+// because the scenario may need a certain load.
 void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params) {
   const Params::Workload& from = drawn.workload();
   Params::Workload& to = *params.mutable_workload();
@@ -92,8 +92,8 @@ void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params
   // the client would then get no answers at all.
 }
 
-// Chooses values for the parameters that the scenario leaves open. Client behaviour and batch sizes
-// are sometimes random (taken from `drawn`). Everything else gets its default value.
+// Returns the starting parameters for a run: the defaults, with a few random changes for variety.
+// The caller then applies the scenario's own settings on top.
 Params open_params(const VariationDrawer& drawer, const Params& drawn, const Scenario& scenario) {
   Params params = calm_params();
   const Params::Raft& given = scenario.params().raft();
@@ -169,16 +169,16 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   params.set_duration_ms(middle_ms + rest_ms + calm_end_ms);
 }
 
-// Shortens a fault of the scenario so that it ends by `calm_from_ms`. The rest of the run should be
-// free of faults, so that the cluster can commit entries.
+// Makes `fault` end by the time `calm_from_ms`, so that the cluster can commit entries undisturbed
+// for the rest of the run.
 void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   Trigger& trigger = *fault.mutable_trigger();
   int64_t length_ms = calm_from_ms - trigger.at_ms();
   if (trigger.has_when()) {
     const int64_t deadline_ms = trigger.has_deadline_ms() ? trigger.deadline_ms() : calm_from_ms;
     trigger.set_deadline_ms(std::max(trigger.from_ms(), std::min(deadline_ms, calm_from_ms)));
-    // Keep this fault short. Even if it starts late, the cluster must have time to commit entries
-    // before the run ends.
+    // Limit the fault to a few election timeouts, so that it ends well before the run does, even if
+    // it starts late.
     length_ms = kCalmTimeouts / 2 * election_ms;
   }
   // Shorten the fault to `length_ms` if it would last longer. A missing duration means that there

@@ -139,11 +139,12 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   print_marks(report.mark(), capsule);
   const auto count = static_cast<uint64_t>(report.checkpoint_size());
   if (count == 0) return capsule;
-  // A long run has too many checkpoints to save them all, so keep only every `stride`-th one.
+  // We save every Nth checkpoint, where N is `stride`. Saving all checkpoints of a long run would
+  // make the file too large.
   uint64_t stride = 1;
-  // Checkpoints are hashes for comparing two runs, and we save only every `stride`-th one. Use a
-  // power of two, so that the saved checkpoints of any two runs line up. For example, if one run
-  // saves numbers 2, 4, 6, 8 and the other saves 4, 8, we can compare 4 and 8.
+  // We cannot save more than kCheckpointCountMax checkpoints. So we try keeping every 2nd one, then
+  // every 4th, and so on. We use powers of two so that different runs keep checkpoints at the same
+  // positions, and can be compared.
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
   for (uint64_t i = stride; i <= count; i += stride) {

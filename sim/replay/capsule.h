@@ -19,9 +19,10 @@ inline constexpr int64_t kCapsuleVersion = 2;
 // scenario file. Only the name of the first field is checked, so the text may still fail to parse.
 bool looks_like_capsule(std::string_view text);
 
-// Parses `text` into `capsule`, ignoring unknown fields. Returns an empty string on success, or the
-// first error as "name:line:column: reason", where `name` is the file name.
-// If `places` is not null, it receives the position of every field in capsule.scenario().
+// Parses `text` into `capsule`. Unknown fields are ignored. Returns the first error, or "" on
+// success.
+// - `name` is the file name to use in error messages.
+// - `places`, if not null, receives the line and column of each field of the capsule's scenario.
 std::string parse_capsule(std::string_view text, std::string_view name, Capsule& capsule,
                           TextPlaces* places = nullptr);
 
@@ -31,9 +32,8 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
 // Converts `capsule` to text that parse_capsule() can read.
 std::string capsule_text(const Capsule& capsule);
 
-// Returns a short text that identifies the failure, such as "election safety: two leaders in one
-// term". Two runs fail in the same way if these texts are equal.
-// If no check failed, returns a word for the result, such as "vacuous" (the run tested nothing).
+// Returns a short label for how a run ended, such as "election safety: two leaders in one term".
+// Runs with equal labels count as the same failure.
 std::string fingerprint(const Capsule& capsule);
 std::string fingerprint(const RunResult& result);
 
@@ -41,9 +41,8 @@ std::string fingerprint(const RunResult& result);
 // final state counts as one more event: after 100 identical events, it is reported as event 101.
 struct Parting {
   bool same = true;  // true if no difference was found
-  // The first event that differs between the compared runs lies in the range [first, last]. Where
-  // both runs have recorded a hash for every single event, the range is exact: `first` equals
-  // `last`.
+  // The two runs begin to differ somewhere between these two events, inclusive. If we know the
+  // exact event, `first` equals `last`.
   uint64_t first = 0;
   uint64_t last = 0;
 };
@@ -59,9 +58,8 @@ struct DigestTrail {
 };
 // Finds the point at which the runs `a` and `b` begin to differ.
 Parting find_parting(const DigestTrail& a, const DigestTrail& b);
-// These two functions return the hashes of a run's events. The run is either a saved one
-// (`capsule`), or one that has just ended (`result`). Pass the hashes of two runs to find_parting()
-// to learn where the runs begin to differ.
+// To compare two runs, we compare the hashes of their events. These functions get the hashes from a
+// saved run (`capsule`) or from a run that has just ended (`result`).
 DigestTrail trail_of(const Capsule& capsule);
 DigestTrail trail_of(const RunResult& result);
 

@@ -68,9 +68,9 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
   std::vector<InvolvedRequest> involved = violation.requests;
   for (const size_t index : violation.operations) {
     const Operation& operation = result.history[index];
-    // We later find each request in the trace by searching for a text such as "increment c0 by 5".
-    // If the check "exactly-once" failed, a counter has a wrong total, and any increment could be
-    // the cause. In that case, leave out the amount, so that the search finds them all.
+    // The "exactly-once" check only tells us that a counter has the wrong total. It cannot tell
+    // which increment is to blame. So in that case, we will search the trace for every increment of
+    // this counter.
     involved.push_back({client_of_lane(operation.client), operation.invoke_ns, operation.return_ns,
                         request_words(operation, violation.oracle == "exactly-once")});
   }
@@ -118,8 +118,8 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
     events.push_back(commit->event);
     if (violation.oracle == "reads") events.push_back(violation.event);
   }
-  // If two leaders were elected in one term, the explanation must show both elections. Tracing back
-  // the causes of the second election may miss the first one, so add all elections here.
+  // If one term had two leaders, the user needs to see both elections. To be sure that neither is
+  // missed, include every election.
   if (violation.clause == "two leaders in one term") {
     for (const Story::Line& line : story.lines()) {
       if (line.tells(NoteKind::became_leader)) events.push_back(line.event);
@@ -191,11 +191,11 @@ bool tells_end_of_leadership(const Story::Line& line) {
          line.tells(NoteKind::stepped_down_full_disk);
 }
 
-// Returns true if the line is important enough to be shown even if it lies long before the
-// violation.
+// Returns true if this trace line is a key event of the run, such as a crash or an election, and is
+// worth showing even if it is old.
 bool is_landmark(const std::vector<Named>& named, const Story::Line& line) {
-  // The important lines are those about faults, the run's final recovery phase, elections, leaders
-  // stepping down, and requests involved in the violation.
+  // A line is important if it reports a fault, a new phase of the run, a change of leader, or a
+  // request involved in the failure.
   return line.who == "fault" || line.who == "phase" || tells_election(line) ||
          tells_end_of_leadership(line) || is_named(named, line);
 }
@@ -302,17 +302,16 @@ std::vector<bool> told_landmarks(const std::vector<Named>& named,
   size_t count = 0;
   for (size_t i = end; i-- > 0;) {
     if (!is_landmark(named, lines[i])) continue;
-    // Always keep lines about the requests involved in the violation. Keep other important lines
-    // only up to a limit, newest first.
+    // Always show the requests involved in the failure. Show other events, such as faults and
+    // elections, only if they are among the 20 most recent.
     told[i] = is_named(named, lines[i]) || ++count <= kLandmarksMax;
   }
   return told;
 }
 
-// Shortens a long trace. The result has three parts:
-// 1. Older lines about faults, leader changes and the requests behind the failure.
-// 2. A placeholder such as "... 12 lines in between", if any lines were left out.
-// 3. The last `line_count_max` lines.
+// The end of a trace matters most, so we keep its last `line_count_max` lines. We also keep
+// important older lines, such as faults and elections. A note tells the user how many lines were
+// dropped.
 // REQUIRES: there are more than `line_count_max` lines.
 std::vector<Story::Line> last_lines(const std::vector<Named>& named,
                                     const std::vector<Story::Line>& lines, size_t line_count_max) {
@@ -347,8 +346,8 @@ ClientOperation as_data(const Operation& operation) {
   return data;
 }
 
-// Describes an operation in words, for example "client 1's increment of c0 by 1 (answered 1,
-// 502.528 to 505.923 ms)".
+// Returns a readable description of a client's operation: who did what, the result, and the start
+// and end times.
 std::string in_words(const Operation& operation) {
   std::string outcome;
   switch (operation.status) {

@@ -19,9 +19,9 @@ namespace tally::sim {
 // for "leader append-only" is "a leader never replaces an entry of its log".
 std::string_view promise_of(const std::string& oracle);
 
-// Returns the time at which the violation in `result` happened, in nanoseconds. This is usually the
-// end of the run, but a wrong answer or log entry can occur before it is detected.
-// REQUIRES: `result` contains a violation, and `story` was recorded in the same run.
+// Returns when the violation happened, in nanoseconds. This can be earlier than the time at which
+// the simulator noticed it.
+// REQUIRES: `result` contains a violation, and `story` is from the same run.
 int64_t violation_ns(const RunResult& result, const Story& story);
 
 // A short version of a run's trace, with only the lines that a person needs to understand what
@@ -33,8 +33,7 @@ struct Outline {
   // To explain a violation, we collect all trace lines that led to it, and then shorten the list.
   // This is the number of lines before shortening, or 0 if there was no violation.
   size_t past_count = 0;
-  // Most trace lines before the first fault do not help to explain a violation, so we drop them.
-  // This is the number of lines that remain, or 0 if there was no violation.
+  // The number of trace lines that we consider relevant to the failure. 0 if the run did not fail.
   size_t relevant_count = 0;
 };
 
@@ -49,9 +48,10 @@ struct Outline {
 // REQUIRES: `story` was recorded in the run that ended with `result`.
 Outline outline_of(const RunResult& result, const Story& story, size_t line_count_max);
 
-// Returns a text that explains the violation in `result`. It includes the trace lines that led to
-// the violation, shortened to about `line_count_max` lines (see outline_of()).
-// REQUIRES: `result` contains a violation, and `story` was recorded in the same run.
+// When a run breaks a rule, the user wants to know why. This function returns a report with the
+// events that led to the failure, and the rule that was broken. It shows about `line_count_max`
+// lines of the trace.
+// REQUIRES: `result` contains a violation, and `story` is from the same run.
 std::string explain_text(const RunSpec& spec, const RunResult& result, const Story& story,
                          size_t line_count_max);
 

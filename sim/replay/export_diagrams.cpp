@@ -259,9 +259,9 @@ std::string shiviz_log(const Story& story) {
   std::map<std::string, ClockHistory> clocks;
   auto next = arrived.begin();
   for (const Story::Line& line : story.lines()) {
-    // A vector clock says which events could have influenced a node or client. Whatever influenced
-    // the sender of a message can also influence its receiver. So merge the sender's vector clock
-    // into the receiver's.
+    // When a message arrives, the receiver learns everything that the sender knew when it sent the
+    // message. Vector clocks track this knowledge. So for each arrived message, merge the sender's
+    // clock into the receiver's.
     for (; next != arrived.end() && (*next)->event <= line.event; ++next) {
       const Story::Message& message = **next;
       const VectorClock sent =

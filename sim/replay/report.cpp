@@ -204,8 +204,8 @@ class Report {
     out_ += "],\n";
   }
 
-  // Appends the number and the time of an event to the current row of data for the HTML page. Both
-  // are written as differences from the previous row, which keeps the page small.
+  // Writes an event's number and time to the HTML report. To save space, both are written as
+  // differences from the previous event.
   void append_moment(uint64_t event, VirtualTime at) {
     const auto number = static_cast<int64_t>(event);
     append("{},{},", number - previous_event_, us_of(at) - previous_us_);
@@ -231,8 +231,8 @@ class Report {
     first_event_ = last_event_ - kEventCountMax + 1;
   }
 
-  // Filters `rows`, such as messages or trace lines, down to those that the HTML report shows. For
-  // a long run, the report shows only the events from first_event_ to last_event_.
+  // A long run has too many events for the HTML report. So the report shows only the range from
+  // first_event_ to last_event_. This function removes all rows outside that range.
   template <class Row>
   std::vector<Row> drawn(std::vector<Row> rows) const {
     std::erase_if(rows, [this](const Row& row) {
@@ -322,8 +322,8 @@ class Report {
     });
   }
 
-  // Adds the clients' requests to the HTML report. Runs that test the counter service use
-  // append_operations() instead.
+  // Adds a row to the HTML report for each client request. The report calls these requests
+  // "operations".
   void append_requests() {
     append_rows("operations", story_.requests(), [&](const Story::Request& request) {
       append("{},{},{},{},", request.lane, request.begin_ns / 1000,
@@ -352,8 +352,8 @@ class Report {
     });
   }
 
-  // Returns the sender of an operation as a possessive, such as "client 2's". The caller appends a
-  // noun, such as "query". `lane` is the number that identifies the sender.
+  // Returns a text such as "client 2's", for building labels such as "client 2's query". `lane`
+  // says which client sent the request.
   std::string owner_of(uint64_t lane) const {
     const std::optional<NodeId> node = node_of_local_lane(lane, spec_.params);
     // A local client runs inside the process of a node.

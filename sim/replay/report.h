@@ -14,12 +14,11 @@
 
 namespace tally::sim {
 
-// Returns an HTML page that shows a run.
-// - `title` is the name of the run, and `replay` is the command that repeats it. Both are escaped,
-//   so they may contain any bytes.
-// - `debugger` is JSON data from the interactive debugger (tools/tallysim/play.h), or empty for an
-//   ordinary report.
-// REQUIRES: `spec`, `result` and `story` all belong to the same run.
+// Returns an HTML report about one run.
+// - `title`: the page's heading. It will be escaped.
+// - `replay`: the shell command that repeats the run. It will be escaped.
+// - `debugger`: optional JSON data for the interactive debugger (tools/tallysim/play.h).
+// REQUIRES: `spec`, `result` and `story` describe the same run.
 std::string report_html(const RunSpec& spec, const RunResult& result, const Story& story,
                         std::string_view title, std::string_view replay,
                         std::string_view debugger = {});

@@ -55,7 +55,8 @@ constexpr int64_t kEventsForSmallerRun = 800'000;
 // one gets.
 constexpr int64_t kSmallerRunOperations = 20;
 constexpr int64_t kSmallerRunFaults = 4;
-// If a run has at least this many operations, shrinking tries to remove most of them at once.
+// We simplify a failing run by removing client operations. Removing them one at a time is slow if
+// there are many. So with at least this many, we first try to remove most of them at once.
 constexpr size_t kManyOperations = 8;
 // lower_indexes(), one of the steps that simplify a failing run, needs many simulations. It is too
 // slow for runs with more operations than this.
@@ -343,8 +344,8 @@ class Shrinker {
     ++steady_tries_;
     RunSpec steady = best_;
     steady.params.set_steady_ms(kSteadyMs);
-    // The run `steady` has different message delays than the original run. It may therefore miss
-    // the bug by chance. In that case, look for another seed that triggers the bug.
+    // Any change in timing can hide the bug by chance, so give the modified run several tries with
+    // different random seeds.
     accept_with_any_seed(steady, seeds_worth_trying());
   }
 
@@ -619,8 +620,8 @@ class Shrinker {
         RunSpec completed;
         const SeedReport* report = outcome(changed, completed);
         if (report == nullptr || fingerprint(*report) == fingerprint_) continue;
-        // Stop if reduce_operations_before() removes anything. A removal shifts the rest of the
-        // list, so `position` no longer refers to the same operation.
+        // This call may delete operations from the list that we are looping over. That would make
+        // `position` invalid, so return in that case.
         if (reduce_operations_before(position, number)) return;
       }
     }
@@ -797,15 +798,16 @@ class Shrinker {
     // The default values that will replace the run's parameters.
     Params calm = calm_params_for(best_.params);
     const auto& workload = best_.params.workload();
-    // Keep `clients` and `pipeline` (the parallel requests per client), because the run's list of
-    // operations was made for these values.
+    // Copy these two settings from the failing run. With fewer clients, or fewer parallel requests
+    // per client, we could not replay its operations.
     calm.mutable_workload()->set_clients(workload.clients());
     calm.mutable_workload()->set_pipeline(workload.pipeline());
     // These two flags select the state machine. Do not reset them to their defaults, because the
     // run's operations only work on the state machine that they were written for.
     calm.mutable_workload()->set_map(workload.map());
     calm.mutable_workload()->set_records(workload.records());
-    // First, try to reset almost all parameters to their defaults in one step.
+    // First, check whether the bug still appears if we reset almost all parameters to their
+    // defaults at once.
     RunSpec candidate = best_;
     const int64_t from = best_.params.raft().election_timeout_ms();
     const int64_t to = calm.raft().election_timeout_ms();
@@ -820,8 +822,8 @@ class Shrinker {
     candidate.params.set_groups(best_.params.groups());
     candidate.params.set_duration_ms(duration_ms);
     candidate.params.set_steady_ms(best_.params.steady_ms());
-    // Do not reset event_count_max if the bug is a hang. We lowered this limit on purpose, to
-    // detect hangs faster.
+    // If the bug is a hang, keep the current event limit. A higher limit would only make each
+    // hanging run take longer.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
     // Switching to the default parameters may hide the bug by chance, so try other seeds as well.
@@ -911,8 +913,8 @@ class Shrinker {
       if (best_.plan[position].clients()) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_clients(); });
       }
-      // The following simplification does not suit MESSAGES faults: "drop messages to n2" would
-      // become "drop messages to everyone".
+      // Skip MESSAGES faults. Clearing their list of peers would turn "drop messages to n2" into
+      // "drop messages to everyone".
       if (best_.plan[position].kind() != MESSAGES) {
         // Try to turn "cut n1 off from n2 and n3" into the simpler "cut n1 off from everyone".
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_peer(); });
@@ -967,9 +969,8 @@ class Shrinker {
     return !gave_up_;
   }
 
-  // While simplifying a run that hangs, we use a lower event limit to save time. This function
-  // checks that the final run still hangs with the original limit, `budget`. Returns "" if so.
-  // Returns a warning if the hang is gone or we ran out of time.
+  // Checks that the run really hangs: it must not finish even after `budget` events. Returns "" if
+  // confirmed, otherwise a warning for the user.
   std::string confirm_hang(int64_t budget) {
     step_ = "budget";
     // So far, we have used a lower event limit to save time. Restore the original limit, and check
@@ -981,9 +982,8 @@ class Shrinker {
         best_.params.event_count_max(), budget);
   }
 
-  // Tests which faults and network errors (such as lost messages) are really needed for the
-  // failure. Repeats the simplified run once for each fault or error, with just that one left out.
-  // Returns how each of these runs ends.
+  // Finds out which faults and network errors the bug needs, by rerunning without each one in turn.
+  // Returns the result of each rerun.
   std::vector<Without> check_without() {
     std::vector<Without> all;
     const auto ends = [&](const RunSpec& candidate) -> std::string {

@@ -82,8 +82,8 @@ ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const Shri
 std::string shrunken_scenario_text(const ShrinkResult& result, const std::string& name,
                                    const std::string& origin);
 
-// Returns a text that identifies the failure, such as "election safety: two leaders in one term".
-// Runs with equal texts fail in the same way. If no check failed, returns the result, such as "ok".
+// Summarizes `report` as a string, such as "ok" or "election safety: two leaders in one term". Two
+// failures count as the same bug if their strings are equal.
 std::string fingerprint(const SeedReport& report);
 
 }  // namespace tally::sim

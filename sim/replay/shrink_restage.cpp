@@ -28,9 +28,8 @@ class Dice {
   uint64_t count_ = 0;
 };
 
-// The beginning of a failing run often does not matter for the bug, so we skip it. This function
-// picks the time at which to start instead. It is shortly before one of the last few faults, or
-// shortly before the end (`end_ms`).
+// Returns a random start time for a shorter replay of `spec`. The replay starts near the end
+// (`end_ms`) or just before a late fault, because earlier events rarely matter.
 int64_t draw_begin_ms(const RunSpec& spec, int64_t end_ms, Dice& dice) {
   std::vector<int64_t> times = {end_ms};
   for (const Fault& fault : spec.plan) {
@@ -52,9 +51,9 @@ std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice
   for (Fault fault : spec.plan) {
     Trigger& trigger = *fault.mutable_trigger();
     if (trigger.has_at_ms() && trigger.at_ms() < begin_ms) {
-      // This fault happened before the part of the run that we replay, so we normally drop it. But
-      // the bug may need it, for example if it changed the cluster's members. So occasionally move
-      // it near the start instead.
+      // We are shortening the run, so we drop most faults before `begin_ms`. A few of them may
+      // matter, such as membership changes. So keep one now and then, and give it a random time
+      // early in the run.
       if (!dice.one_in(std::ssize(spec.plan))) continue;
       trigger.set_at_ms(dice.between(0, 3 * raft.election_timeout_ms()));
     } else if (trigger.has_at_ms()) {
@@ -71,8 +70,8 @@ std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice
   return plan;
 }
 
-// Returns a small random sample of the operations in `spec` that begin after `begin_ms`. We do not
-// know which ones the bug needs, so we guess.
+// Picks a few of the operations after `begin_ms` in `spec`. The choice is random, because we don't
+// know which ones trigger the bug.
 std::vector<ClientOperation> draw_operations(const RunSpec& spec, int64_t begin_ms, Dice& dice) {
   // Some bugs appear only if a single client executes many operations. So in one of three cases,
   // give all operations to the same client.
@@ -152,8 +151,7 @@ RunSpec restaged(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt) {
   Dice dice(attempt);
   const int64_t end_ms = std::min(failed_at_ms, spec.params.duration_ms());
   const int64_t begin_ms = draw_begin_ms(spec, end_ms, dice);
-  // Try to reproduce the failure in a shorter run. Keep only a few of the faults and operations
-  // that came before the failure, and vary the seed and the timing.
+  // Make a shorter, randomly changed copy of the failing run. With luck, it shows the same bug.
   RunSpec shorter = spec;
   shorter.seed = attempt;
   shorter.plan = draw_faults(spec, begin_ms, dice);

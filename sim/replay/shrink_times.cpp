@@ -8,7 +8,7 @@ namespace tally::sim {
 std::vector<int64_t> time_points(const RunSpec& spec) {
   std::set<int64_t> points;
   for (const Fault& fault : spec.plan) {
-    // A fault that waits for a condition has no fixed time.
+    // Skip faults that have no fixed start time, such as "crash when node 2 becomes leader".
     if (!fault.trigger().has_at_ms()) continue;
     points.insert(fault.trigger().at_ms());
     const int64_t end_ms = fault.trigger().at_ms() + fault.duration_ms();
@@ -99,15 +99,14 @@ std::vector<int64_t> rounder_values(int64_t value, int64_t unit) {
   // Round more and more finely: to multiples of 1000 ms, then 500 ms, and so on.
   for (const int64_t step : {1000, 500, 100, 50, 10, 5, 1}) {
     const int64_t grain = step * unit;
-    // The loop tries smaller and smaller values of `grain`. Once `value` is a multiple of `grain`,
-    // finer rounding would not change it. So stop here.
+    // If `value` is already a multiple of `grain`, it needs no further rounding, so stop.
     if (value % grain == 0) break;
     const int64_t below = value / grain * grain;
     const bool nearer_above = value - below > grain / 2;
     for (const int64_t rounded :
          {nearer_above ? below + grain : below, nearer_above ? below : below + grain}) {
-      // Do not let rounding move a time too far. A time below 20 ms may change by up to 20 ms, and
-      // a larger time may at most double. For example, 3 ms may become 10 ms, but not 50 ms.
+      // Accept `rounded` only if it is close to `value`. For example, turning 3 ms into 1000 ms
+      // would change the run too much.
       const int64_t far = std::max(value, unit * 20);
       if (rounded > 0 && std::max(rounded, value) - std::min(rounded, value) <= far) {
         values.push_back(rounded);

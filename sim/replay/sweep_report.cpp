@@ -55,8 +55,8 @@ FailedRun failure_from(const dom::element& line) {
   return run;
 }
 
-// Adds the totals of one sweep to `record`. `line` is the sweep's last line of output, which holds
-// these totals. Returns an error message, or an empty string on success.
+// After running many seeds, the simulator prints a summary line with its totals. This function adds
+// the totals in `line` to `record`. Returns an error message, or an empty string on success.
 std::string add_summary(const dom::element& line, SweepRecord& record) {
   SweepRecord::Part part;
   dom::element swept;

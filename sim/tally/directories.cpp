@@ -94,8 +94,8 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
       behind.push_back(host);
     }
   }
-  // Work out which nodes will eventually get the current member list, directly or through other
-  // members. Afterwards, `behind` holds only the nodes that will not.
+  // A node in `behind` has an outdated member list. That is harmless if an up-to-date node can
+  // still reach it and send the new list. So remove such nodes from `behind`.
   for (size_t i = 0; i < informed.size(); ++i) {
     std::erase_if(behind, [&](const TallyHost* host) {
       if (find(*host, *informed[i]) == nullptr) return false;
@@ -122,8 +122,8 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // Drop the message if the receiver's disk was replaced while the message was in flight. A host
   // with a new disk runs a new node, and the connections to the old node are all closed.
   if (sent_at < receiver.disk_since) return false;
-  // Handle a message that was sent before the sender's disk was replaced. In a real network, such a
-  // message can still arrive, over a connection that was opened before the replacement.
+  // The sender's disk was replaced while this message was in flight. As in a real network, the
+  // message may still arrive.
   if (sent_at < sender.disk_since) {
     // The sender lost its disk after sending this message. A real receiver disconnects as soon as
     // it finds that out. So deliver the message only if the receiver has not found out yet.

@@ -31,8 +31,8 @@ class Directories {
   // Returns true if `host` recognizes `peer` as a member, and so may count it towards a quorum. A
   // member that has lost its data is no longer recognized.
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
-  // Call this after each step of the node on `host`, so that this object notices when the node's
-  // list of members changes or is committed.
+  // Call this whenever the node on `host` has handled an event. It updates our copy of the node's
+  // member list.
   void after_step(const TallyHost& host);
   // Call this when `host` has got a new, empty disk. The node on it then counts as a new node: the
   // others refuse it until it has been added to the group.
@@ -48,17 +48,15 @@ class Directories {
   // Returns true if `peer`'s node id appears in `host`'s own member list, or in a newer list that
   // `host` has received.
   bool has_heard_of(const TallyHost& host, const TallyHost& peer) const;
-  // Suppose that all other members are replaced while a host is down. When the host returns, it
-  // knows none of the new members and refuses their connections, so it can never catch up. The
-  // operator has to replace it too. This function returns the numbers of all such hosts in
-  // `running`.
+  // Returns the numbers of the `running` hosts that missed too many membership changes to ever
+  // reconnect. The operator must replace them.
   std::vector<uint32_t> left_behind(const std::vector<const TallyHost*>& running) const;
 
  private:
   // One node's view of the group: who the members are, and whether the node itself has joined yet.
   struct Node {
-    // When the host got its current disk. A node that starts with a new disk counts as a new node,
-    // although it has the same id as the old one.
+    // The time at which this host's disk was last replaced. From then on, the host counts as a new
+    // node.
     VirtualTime disk_since = VirtualTime::min();
     // True if this node did not belong to the group when the run began.
     bool was_added = false;

@@ -94,9 +94,8 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     if (request.is_read) {
       message.operation = QueryRequest{.query = std::move(request.bytes)};
     } else {
-      // This request type requires an idempotency key, so make one up. The key is never needed: a
-      // request could be duplicated only if it were forwarded to another node, and we do not
-      // forward increments. So let the key expire after 1 ms, which keeps snapshots small.
+      // This request is never sent twice, so a random idempotency key is enough. Let the key expire
+      // after 1 ms to keep snapshots small.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),
                                              .command = Bytes::passing(request.bytes)};
@@ -106,8 +105,8 @@ class GroupNode final : public SystemNode, private Clock, private Network {
 
   void wake() override {
     node_.wake();
-    // Write this group's events to the trace. Skip group 1, because the simulator already traces
-    // that group by itself, and its events would appear twice.
+    // The simulator traces only the first Raft group automatically. So we write the events of all
+    // other groups to the trace here.
     if (!env_.is_traced() || group_ == 1) return;
     for (const Note& note : node_.last_notes()) {
       env_.trace(fmt::format("g{}: {}", group_, note_text(note)));

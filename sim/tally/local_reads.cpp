@@ -133,8 +133,8 @@ void LocalReads::after_step(const TallyHost& host) {
   end(reader, state.applied_index(), std::move(reply));
 }
 
-// Checks that the answer to a read is recent enough (see the rules in local_reads.h). The answer
-// reflects the log up to `index`. The node claims that the answer is out of date by at most `age`.
+// A node has answered a read, and says: "My data includes log entry `index`, and is at most `age`
+// old." This function checks that claim. It also checks that the client allowed data that old.
 void LocalReads::check(const Reader& reader, LogIndex index, Duration age) {
   const std::string who = fmt::format("n{} answers a read from the state after entry {}",
                                       reader.id.lane - readers_.front().id.lane + 1, index.value());
@@ -159,7 +159,7 @@ void LocalReads::check(const Reader& reader, LogIndex index, Duration age) {
   }
 }
 
-// Returns how many entries were committed at least `age` ago, with a small safety margin for clock
+// Returns what the commit index was `age` ago. Looks slightly further back, to allow for clock
 // drift.
 LogIndex LocalReads::committed_before(Duration age) const {
   if (age == kAgeUnknown) return LogIndex(0);

@@ -41,9 +41,9 @@ class LocalReads {
   void start();
   // Prevents the clients from beginning new reads. Reads that have already begun are completed.
   void stop() { stopped_ = true; }
-  // Each host has one client, which reads from the local node. This function begins a read for the
-  // client on `host`, and schedules the next one. Returns the request that the node has to answer,
-  // or nullopt if stop() was called.
+  // Each host has a simulated client that reads from time to time. This function creates that
+  // client's read request, and sets a timer for the next read. Returns nullopt if stop() was
+  // called.
   std::optional<Envelope> begin(uint32_t host);
   // If `envelope` is addressed to the local client on `host`, delivers it and returns true. Call
   // this for every outgoing message, and send the message only if it returns false.
@@ -62,10 +62,10 @@ class LocalReads {
     // The client asks the node for a read index, waits until the node has applied that index, and
     // then reads the state machine directly. The Redis front end reads in this way.
     kReadIndex,
-    // The client sends a query, and accepts only an answer that is up to date.
+    // An ordinary linearizable read, which never returns stale data.
     kQuery,
-    // The client tells the node: "Answer only after you have applied this log entry." The entry's
-    // term and index are called a token (see core/wire/message.h).
+    // The client sends a log position (the "token") with its query. The node answers only after
+    // applying its log up to that position.
     kToken,
     // The client accepts an answer even if no leader has confirmed that it is up to date.
     kStale,
@@ -82,8 +82,8 @@ class LocalReads {
     // How many log entries were committed when the read began. An answer that claims to be up to
     // date must include all of them.
     LogIndex committed;
-    // For a read of the kind kToken: names a log entry that the node must have applied before it
-    // answers.
+    // A client can ask the node to apply a certain log entry before answering. This field holds
+    // that entry's term and index, or is empty if the client did not ask.
     Token token;
     // The read index that the node has returned, if any. Once the node has applied the log up to
     // this index, the client can read up-to-date data.

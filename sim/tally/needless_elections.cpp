@@ -62,18 +62,16 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
     if (!vote->granted) node.told_term = std::max(node.told_term, vote->term);
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
-    // A node must ignore a vote request, including its term, while it has a working leader (thesis
-    // §4.2.3). There are two exceptions: the leader itself is asking for votes, or a leader has
-    // asked the sender to take over. In both cases, the old leader is no longer leading, so the
-    // term counts.
+    // While a node has a leader, it must ignore vote requests (thesis §4.2.3), unless they come
+    // from that leader or are part of a leadership transfer.
     const bool counts = from == node.leader || from == node.arrived_from ||
                         asked_for_.contains({from, request->term});
     if (counts && !request->pre_vote) node.told_term = std::max(node.told_term, request->term);
   }
 }
 
-// Called when a follower's answer reaches a leader. Records how recently the two were in contact,
-// and whether the follower's disk is full or its log is damaged.
+// Records that `leader` got an answer from the follower `from`. Also notes whether the follower
+// reported a full disk or a damaged log.
 void NeedlessElections::on_answer(Watched& leader, NodeId from, Term term, Time sent_at,
                                   uint64_t repair, bool full) {
   leader.told_term = std::max(leader.told_term, term);
@@ -217,8 +215,7 @@ void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, C
 // `ignored` do not count.
 bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node,
                                     uint32_t ignored) const {
-  // A follower counts towards the quorum only if it has answered a message that the leader sent
-  // within the last election timeout.
+  // Check whether a quorum has been in contact with the leader during the last election timeout.
   const Time since = host.clock() - timeout_;
   return host.node().raft().members().quorum_value<bool>([&](NodeId id) {
     const uint64_t number = id.value() - 1;
@@ -258,9 +255,8 @@ void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
 // had a good reason, such as a full disk. `node` is its state from just before.
 void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
                                         Oracles& oracles) const {
-  // A leader may step down when it has lost its quorum, and a follower with a damaged log does not
-  // count towards a quorum. We know which followers have reported damage, but not whether they have
-  // recovered. To avoid a false alarm, assume that they are all still damaged.
+  // The leader may step down if it has lost its quorum. Followers that reported a damaged log in
+  // this term do not count towards the quorum.
   if (!is_answered(host, node, /*ignored=*/node.damaged)) return;
   if (has_noted(host, {NoteKind::stepped_down_slow_disk, NoteKind::stepped_down_full_disk,
                        NoteKind::stepped_down_removed})) {

@@ -61,9 +61,8 @@ class NeedlessElections {
   // `gone` was its leader, the node may then vote for a new one without waiting for the election
   // timeout.
   void on_gone(const TallyHost& host, NodeId gone);
-  // Call this before the node on `host` sends a message. If the message begins an election, checks
-  // that the node may do so: either a quorum has granted it pre-votes, or a leader is handing
-  // leadership over to it.
+  // A node may start an election only if it has won a pre-vote, or if the leader has asked it to
+  // take over. This function checks that rule. Call it before each message that `host` sends.
   void on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles);
   // Call this after each step of the node. Checks that it has not voted against a healthy leader,
   // stepped down needlessly, or failed to step down.
@@ -91,17 +90,17 @@ class NeedlessElections {
     // highest term is kept.
     NodeId arrived_from;
     Term arrived_term;
-    // True if a leader's message is waiting to be handled, but the node has meanwhile learned that
-    // this leader has died. The message is then no sign that the leader is alive.
+    // True if the node has just received both a message from a leader and, after it, the news that
+    // this leader has died.
     bool is_arrived_gone = false;
-    // The highest term in the node's unread messages. Vote requests that the node must ignore are
-    // left out.
+    // The highest term in the messages that this node has just received, except for messages that
+    // Raft requires it to ignore.
     Term told_term;
-    // For a leader: the time of its last confirmed contact with each follower, by its own clock.
-    // Used to check that it steps down without a quorum.
+    // A leader must step down when it loses contact with a quorum. To check this, we store the time
+    // of its last contact with each follower, by the leader's clock.
     std::vector<Time> answered;
-    // For a leader: the followers that have reported a full disk in their newest answer. There is
-    // one bit for each node, and bit 0 stands for node 1.
+    // A bit mask of this leader's followers that currently report a full disk. Bit 0 stands for
+    // node 1, bit 1 for node 2, and so on.
     uint32_t full = 0;
     // We need to notice when a leader adds a member. So we keep its previous list of members here,
     // as a bit mask. Bit N stands for node N.
@@ -112,8 +111,8 @@ class NeedlessElections {
     // For a leader: the followers that have reported a damaged log at any time in this term. Bit 0
     // stands for node 1.
     uint32_t damaged = 0;
-    // The node's disk writes that are not durable yet, oldest first. Each pair holds Raft's number
-    // for the write, and its start time on the node's clock.
+    // A leader must step down if a disk write takes too long. So we keep a queue of its unfinished
+    // writes. Each pair is a write's sequence number and its start time by the node's clock.
     std::deque<std::pair<uint64_t, Time>> persisting;
     // The number of the node's latest disk write. Writes are numbered 1, 2, 3 and so on, so a
     // higher number means a new write.

@@ -36,8 +36,8 @@ bool SessionOracle::is_open(const SessionId& id, LogIndex index) const {
   return index <= index_ && session != sessions_.end() && session->second.secret == id.secret;
 }
 
-// Reads the next committed log entry, and computes which sessions and idempotency keys the nodes
-// should remember after it.
+// Applies the next committed log entry to our own model of the sessions and idempotency keys. We
+// later compare the nodes with this model.
 void SessionOracle::follow(const Entry& entry) {
   index_ = entry.index;
   now_ = std::max(now_, entry.log_time);

@@ -60,9 +60,8 @@ class SessionOracle {
   // The index of the last log entry that this class has read.
   LogIndex index_;
   LogTime now_;
-  // Sessions and idempotency keys expire according to the timestamps in the log. None of them
-  // expires before due_, so there is no need to search for expired ones until a timestamp exceeds
-  // due_.
+  // Searching for expired sessions and idempotency keys after every log entry would be slow. So we
+  // store the earliest time at which one can expire, and search only after that time.
   LogTime due_{UINT64_MAX};
   // The sessions that we expect to be open, based on the log entries read so far. The key is the
   // session number.

@@ -140,8 +140,7 @@ void TallyOracles::check_kept(const TallyHost& host, const Media& before) {
   const uint64_t held = std::min<uint64_t>(before.terms.size(), ledger_.size());
   for (uint64_t i = 1; i <= held; ++i) {
     if (before.terms[i - 1] != ledger_[i - 1].term) continue;
-    // Skip entries that a snapshot has replaced. check_applied() checks the snapshot's state
-    // instead.
+    // Don't look for entries that were compacted into a snapshot. We verify the snapshot elsewhere.
     if (LogIndex(i) <= raft.log().base_index()) continue;
     if (LogIndex(i) <= raft.log().last_index() &&
         raft.log().term_at(LogIndex(i)) == before.terms[i - 1]) {
@@ -612,8 +611,7 @@ bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
     // node with the same id. find_in() also compares the id of the data directory, which differs
     // between the two nodes.
     if (members.is_voter(host.id()) && host.find_in(members) != nullptr) return true;
-    // Stop at the newest committed membership change. Being a voter before that change gives the
-    // node no right to start an election.
+    // This member list is committed, so all older lists are obsolete. Don't search them.
     if (since <= watched.commit_index) break;
   }
   return false;
@@ -699,8 +697,8 @@ void TallyOracles::check_leader(const TallyHost& host, Watched& watched) {
     return;
   }
   check_elected(host, watched);
-  // The leader must have every entry that was committed in an earlier term. It is enough to check
-  // the last of these entries, because its hash also covers all entries before it.
+  // Count the entries that were committed before this leader's term. The leader must have all of
+  // them (Raft's Leader Completeness property).
   uint64_t count = ledger_.size();
   while (count > 0 && ledger_[count - 1].committed_in >= raft.term()) --count;
   if (count == 0) return;

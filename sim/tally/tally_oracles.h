@@ -236,8 +236,8 @@ class TallyOracles final : public Oracles {
   // All entries that were committed by any node, in order. All other nodes must commit the same
   // entries. The first element is the entry at index 1.
   std::vector<Committed> ledger_;
-  // Every committed list of members, in the order of the log. It is needed when a node installs a
-  // snapshot, because the node's log then lacks the entries that contained these lists.
+  // All committed member lists, oldest first. We keep our own copy because the nodes delete old log
+  // entries after a snapshot.
   std::vector<MembersAt> committed_members_;
   // Every membership change that a leader has begun, oldest first.
   std::vector<Change> changes_;

@@ -29,8 +29,8 @@ struct Executed {
   Ending answer;
 };
 
-// Returns `command` with the id of its operation in front. The id lets LogWitness tell whether one
-// command was executed twice, or whether two commands just have the same bytes.
+// Returns `command` with `id` in front. This makes every command unique, so that we can detect if
+// one is executed twice.
 std::string with_id(const OperationId& id, std::string_view command) {
   std::string tagged;
   put_number(id.lane, tagged);
@@ -185,8 +185,7 @@ InvolvedRequest LogWitness::involved(const Seen& seen) const {
           seen.operation.get() ? "get " + text : text + " ("};
 }
 
-// Checks that the client got the correct answer, `expected`. The correct answer comes from
-// replaying the log after the run.
+// Compares the answer that the client received (`seen`) with the correct one (`expected`).
 void LogWitness::check_answer(const Seen& seen, const Ending& expected, Oracles& oracles) const {
   const Ending& ending = seen.ending;
   if (ending.status == Operation::Status::kUnknown) return;
@@ -223,8 +222,8 @@ void LogWitness::check_real_time(Oracles& oracles) const {
   }
 }
 
-// Checks one command from the log: a client must have sent it, it must not be executed twice, and
-// the client's answer must match `expected`.
+// Called for each command that is executed when we replay the log. Reports a bug if no client sent
+// it, if it was already executed, or if the client got a wrong answer.
 void LogWitness::check_command(const OperationId& id, const Ending& expected, Oracles& oracles) {
   // A client must really have sent the command.
   const auto found = commands_.find(id);

@@ -61,8 +61,8 @@ class LogWitness final : public Workload {
     OperationId id;
     ClientOperation operation;
     Ending ending;
-    // After the run, we replay the log. This flag is set when the replay executes this command, so
-    // that we can report a violation if it is executed a second time. Not used for queries.
+    // Each command must be executed at most once. This flag is set the first time, so that a second
+    // time can be reported as a bug. Queries don't use it.
     bool executed = false;
   };
 

@@ -6,8 +6,8 @@
 
 namespace tally::sim {
 
-// Returns a workload in which the clients read and change the records of two small tables at
-// random. The answers are checked against an independent implementation of Records.
+// This workload tests the Records state machine. The clients send random reads and writes to two
+// small tables. Their answers must match those of a separate, simple implementation.
 SimpleWorkload records_workload();
 
 }  // namespace tally::sim

@@ -18,10 +18,9 @@
 
 namespace tally::sim {
 
-// Generates the commands and queries that the simulated clients send to your state machine.
-// LogWitness (sim/workload/log_witness.h) checks the answers for you.
-// Use only a few different keys or names, so that the clients often access the same data. Such
-// conflicts reveal more bugs.
+// To test your state machine, provide functions that generate random commands and queries. The
+// simulator sends them and checks the answers. Keep the number of keys small, because bugs tend to
+// appear when clients use the same data.
 struct SimpleWorkload {
   // Returns the bytes of a valid random command. The result must depend only on `random`. If you
   // need more random numbers, derive them with draw() (core/draw.h).

@@ -47,7 +47,7 @@ struct OperationId {
   auto operator<=>(const OperationId&) const = default;
 };
 
-// What a client has learned about one of its operations.
+// The result of one operation, as the client saw it.
 struct Ending {
   // How the operation has ended. Two of the values are easy to confuse: kRejected means that the
   // state machine has refused the command. kFailed means that the command never reached the state
@@ -95,8 +95,9 @@ class Workload {
 
   // Tells the workload that `entry` has just been committed. Called once per entry, in log order.
   virtual void on_commit(const Entry& entry) { static_cast<void>(entry); }
-  // Records an operation's result, and returns its final status for the run's statistics. Called
-  // exactly once for each sent operation, even for an unfinished one.
+  // The simulator calls this once for each operation that a client has sent, answered or not. Store
+  // the result, so that it can be checked after the run. Return the operation's status, for the
+  // statistics.
   virtual Operation::Status record(const OperationId& id, const ClientOperation& operation,
                                    Ending ending) = 0;
   // Called once, after the run. Checks the answers to all recorded operations, and reports wrong
@@ -121,8 +122,8 @@ class Workload {
   virtual void add_requests_to(Story& story) const { static_cast<void>(story); }
 };
 
-// Makes all later runs test your own state machine, `machine`. `requests` generates what the
-// clients send. Both must outlive all runs.
+// By default, the simulator tests a built-in state machine. Call this to test `machine` instead,
+// with the commands and queries from `requests`. Both objects must outlive all runs.
 void set_state_machine(const StateMachine& machine, const SimpleWorkload& requests);
 
 // Creates the object that generates the clients' requests and checks the answers. Its type depends

@@ -28,9 +28,8 @@ class Cluster {
   // the simulator can check only the answers that the clients get.
   virtual bool has_status() const = 0;
 
-  // Returns false if the host must discard an arriving message, because a real node would have
-  // refused the sender's connection. For example, a peer with a wiped disk is refused, because it
-  // has forgotten its votes and its log.
+  // Returns true if `host` should receive this packet. Returns false if a real node would refuse
+  // the connection, for example because the sender's disk was wiped.
   virtual bool admit(const Host& /*host*/, const Packet& /*packet*/, VirtualTime /*sent_at*/) {
     return true;
   }

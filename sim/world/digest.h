@@ -28,8 +28,8 @@ class Digest {
   // The number of events between two checkpoints. A checkpoint is a saved hash of the run so far,
   // and is used to compare two runs.
   static constexpr uint64_t kCheckpointInterval = 64;
-  // A mark is a 16-bit hash of the run so far, saved after each event to show where two runs begin
-  // to differ. To limit memory use, no more marks are saved after this many events.
+  // After each event, we save a 16-bit hash of the run, called a mark. Comparing the marks of two
+  // runs shows where they diverge. To save memory, we keep only this many.
   static constexpr size_t kMarkCountMax = 100'000;
 
   // Adds `word` to the hash. This runs dozens of times per event, so the formula is kept cheap. The

@@ -68,8 +68,8 @@ enum class EventKind : uint8_t {
   // A client notices that its connection to a node is broken. `who` is the client. `a` is the id of
   // the node.
   kClientBroken,
-  // A client begins its next operation. Event::who is the client, and Event::a says which of the
-  // client's simulated threads runs the operation.
+  // It is time for a client thread to send its next request. Event::who is the client's number, and
+  // Event::a is the thread's number.
   kClientOperation,
   // A client's timer expires. Event::who is the client, and Event::a is the timer's serial number.
   // The client ignores the event if a newer timer has replaced this one.
@@ -82,12 +82,11 @@ enum class EventKind : uint8_t {
   kFaultStep,
   // A fault ends. Event::a is its index in the list of planned faults.
   kFaultEnd,
-  // A run has two phases: first the simulator injects faults, and then the nodes must recover. In
-  // the first phase, this event means that it is time to stop the faults. In the second, it means
-  // that it is time to check the nodes' progress. The event carries no data.
+  // Time is up for the current phase of the run (injecting faults, or waiting for the nodes to
+  // recover). The event carries no data.
   kPhase,
-  // A client can run in the same process as a node (see LocalReads). This event makes the client on
-  // host `who` start a read. `a` is unused.
+  // Some clients run in the same process as a node, and read from it directly. This event starts
+  // one such read. Event::who is the host.
   kLocalRead,
 };
 
@@ -111,7 +110,8 @@ class EventQueue {
   bool empty() const { return size() == 0; }
   size_t size() const { return soon_count_ + heap_.size(); }
 
-  // Schedules an event for the time `at`. EventKind says what `who` and `a` mean.
+  // Schedules an event. For example, push(t, EventKind::kDeliver, 2, 17) delivers message 17 to
+  // host 2 at time t.
   // REQUIRES: at >= now()
   void push(VirtualTime at, EventKind kind, uint32_t who, uint64_t a = 0) {
     CHECK(at >= now_);

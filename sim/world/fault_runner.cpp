@@ -96,9 +96,8 @@ void FaultRunner::begin(size_t position) {
     }
   }
   for (const uint32_t number : ongoing.targets) set_disk_faults(*env_.hosts[number]);
-  // The statistics count the faults that have taken effect. Most faults do so at once, and are
-  // counted here. Others are counted later. For example, a fault that makes a sync fail has no
-  // effect until the node syncs.
+  // Count the fault in the statistics. A fault like "fail the next sync" is counted later instead,
+  // when the sync actually fails.
   if (!traits_of(fault.kind()).waits_for_call) count_fired(position);
   if (fault.kind() == FLAP) {
     ongoing.flap_cut = true;
@@ -366,8 +365,8 @@ bool FaultRunner::take_down(const Fault& fault, Host& host) {
   return true;
 }
 
-// Tells some of the clients that the host's node went down, as a broken connection does in reality.
-// The other clients notice it only when their requests time out.
+// Tells some clients that the node is down, to simulate a broken connection. The others find out
+// when their requests time out.
 void FaultRunner::tell_clients(const Host& host) {
   env_.clients.on_node_down(host.id(), ++down_count_);
 }
@@ -413,7 +412,8 @@ bool FaultRunner::transfer(const Fault& fault, const Host& to) {
   const Host* leads = leader_of(env_.hosts);
   if (leads == nullptr || leads->state() != Host::State::kUp) return false;
   NodeId successor = to.id();
-  // The fault does not always name the next leader. If it names none, the current leader picks one.
+  // A handover can go to a specific node, or to any node. In the second case, the leader chooses
+  // its own successor.
   if (lets_leader_choose(fault)) {
     // If the simulated system cannot choose a successor itself, take the node with the next number.
     const Host& next = *env_.hosts[(leads->number() + 1) % env_.hosts.size()];
@@ -496,10 +496,8 @@ bool FaultRunner::acts_on(size_t position, uint32_t number) const {
 // Returns true if the host `number` must stay down because of the fault env_.plan[position].
 bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   const Fault& fault = env_.plan[position];
-  // A fault that has stopped a node normally keeps it down until the fault ends. This flag marks
-  // two exceptions:
-  // - The fault has an ordinal, as in "crash at the third sync". The node then restarts at once.
-  // - The fault only disturbs messages, so it never stops a node.
+  // A fault like "crash at the third sync" (has_ordinal()) restarts the node right away. A MESSAGES
+  // fault only affects the network. So neither keeps a node down.
   const bool never_keeps_node_down = fault.has_ordinal() || fault.kind() == MESSAGES;
   // Some faults take the node down immediately. Others, such as "crash at the next sync", take it
   // down only once they have been triggered (`hit`).

@@ -126,12 +126,11 @@ class FaultRunner {
     // True for each link that the fault acts on. The link from host A to host B has the index A *
     // (number of hosts) + B.
     std::vector<bool> link_held;
-    // For a fault of kind DISK_FULL, which fills the disks of its targets: the capacity of each
-    // target's disk in bytes while the fault is active.
+    // How many bytes each target's disk can hold during a DISK_FULL fault. Empty for other faults.
     std::vector<uint64_t> capacities;
   };
 
-  // ---- fault_triggers.cpp: decides when a fault begins, and which hosts it affects
+  // ---- Deciding when a fault begins and which hosts it affects (defined in fault_triggers.cpp)
   void count_note(const Host& host, NoteKind kind);
   void check_conditions();
   bool holds(size_t position);
@@ -169,8 +168,8 @@ class FaultRunner {
   const Env env_;
   // The state of each fault, indexed by its position in the plan.
   std::vector<Ongoing> ongoing_;
-  // For each kind of trace event: how many faults are waiting for it. This lets see_note() quickly
-  // skip events that no fault waits for.
+  // How many faults are waiting for each kind of event, such as "became leader". Lets us quickly
+  // skip events that no fault needs.
   std::array<uint32_t, kNoteCount> awaited_{};
   // The number of faults that are waiting for the cluster to reach a certain state, such as "node 2
   // leads". While it is above 0, their conditions are checked after each event of the run.

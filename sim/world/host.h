@@ -92,7 +92,7 @@ class Host : public tally::Clock, private SimDiskHost {
     uint32_t slowdown = 1;
     // Disk calls hang: none completes until the fault ends.
     bool stalled = false;
-    // The next sync fails, and the node must then stop.
+    // Makes the next disk sync fail, to test that the node shuts down after such an error.
     bool sync_fails = false;
     // The total size that the files on the disk may have, in bytes.
     uint64_t capacity = UINT64_MAX;
@@ -117,8 +117,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Returns true if this host's disk was replaced by an empty one, and its node is still waiting to
   // become a voter. Until then, the node does not count towards a quorum.
   virtual bool is_replaced() const { return false; }
-  // Looks up this host's node in `members` by id, and returns null if it is missing. Tally
-  // overrides this, because a node with a new disk keeps its id but counts as a different member.
+  // Looks up this node in `members`, and returns null if it is not there. By default, a matching id
+  // is enough. A subclass that reuses node ids must override this with a stricter check.
   virtual const Member* find_in(const Members& members) const { return members.find(id()); }
   // Returns true if this host has a node, and that node is not waiting for the leader to repair its
   // damaged log. Only such nodes can form a quorum.
@@ -217,8 +217,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Returns what the node reported when it last ran, such as "became leader". These reports appear
   // in the trace.
   virtual const std::vector<Note>& last_notes() const = 0;
-  // A trace line has the form "what the node received -> what the node did". This function returns
-  // the right half. It gets the left half as `causes`, so that it can avoid repeating it.
+  // The trace has lines such as "its timer went off -> became candidate". `causes` is the text
+  // before the arrow. This function returns the text after the arrow.
   virtual std::string step_text(const std::string& causes) const = 0;
 
   // Returns the current time on this host's own clock, which may be wrong.
@@ -283,14 +283,14 @@ class Host : public tally::Clock, private SimDiskHost {
   Duration clock_offset_;
   State state_ = State::kDown;
   uint64_t start_count_ = 0;
-  // The seed for this host's random behaviour, such as disk delays and election timeouts.
-  // set_seed() can replace it in the middle of a run. So values that must never change, such as a
-  // data directory's id, use HostEnv::seed instead.
+  // The seed for this host's random choices, such as disk delays. It can change during a run, so do
+  // not derive permanent ids from it.
   uint64_t seed_;
 
   // The time at which the node's timer should expire, on this host's own clock.
   Time deadline_ = kNever;
-  // The virtual time of the scheduled timer event, or VirtualTime::max() if none is scheduled.
+  // When this host's timer will fire, in simulated time. VirtualTime::max() if the timer is not
+  // set.
   VirtualTime timer_at_ = VirtualTime::max();
   // The serial number of the newest timer event. Resetting the timer can leave old events in the
   // queue, so the host ignores any timer event with a different number.

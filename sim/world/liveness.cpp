@@ -88,9 +88,8 @@ void LivenessPhase::complete_healed() {
   // form a quorum. But nodes can disagree about who the members are, so also check whether any
   // candidate could win (can_elect_leader()).
   if (env_.oracles.are_quorum(whole) || can_elect_leader()) {
-    // A node that has lost its term and vote can be repaired only with the help of all other nodes.
-    // `all` says whether that help is available: every node takes part, and all but one are
-    // undamaged.
+    // Some disk damage (a lost term and vote) can be repaired only if all other nodes are healthy.
+    // `all` is true if they are.
     const bool all = healed_.size() == env_.hosts.size() && whole.size() + 1 == env_.hosts.size();
     // Do not demand progress from nodes that have failed to start or cannot be repaired.
     std::erase_if(healed_, [&](uint32_t number) {
@@ -263,8 +262,8 @@ bool LivenessPhase::are_equal() const {
   });
 }
 
-// Returns true if the healed nodes could elect a leader. If they could not, a lack of progress is
-// not a violation.
+// Returns true if some running node could win an election. Only then do we expect the cluster to
+// make progress.
 bool LivenessPhase::can_elect_leader() const {
   // Look for a candidate that could get the votes of a quorum.
   for (const uint32_t candidate : healed_) {

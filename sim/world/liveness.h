@@ -64,17 +64,15 @@ class LivenessPhase {
   // goal, such as committing a command, it sets the next goal. Partial progress extends the
   // deadline.
   void after_event();
-  // After the faults, the nodes must complete several tasks, such as committing a command, each by
-  // a deadline. This class schedules an event of kind kPhase for each deadline. Call this function
-  // when that event fires. It decides whether the nodes have passed, have failed, or get more time.
+  // Called when the deadline for the cluster's recovery arrives. Decides whether the nodes have
+  // passed, have failed, or get more time.
   void on_deadline();
 
-  // After the faults, the simulator waits for the nodes to recover. Returns true when that wait is
-  // over, because they have recovered or because recovery is impossible (see is_excused()).
+  // Returns true once the simulator can stop waiting, because the cluster has either recovered from
+  // the faults or cannot possibly recover.
   bool is_over() const { return goal_ == Goal::kNone; }
-  // Returns true if the nodes made no progress, but are not to blame for it: no leader could have
-  // been elected, for example because too many nodes were damaged. The run does not fail in this
-  // case.
+  // Returns true if the cluster is stuck through no fault of its own, for example because too few
+  // undamaged nodes remain to elect a leader.
   bool is_excused() const { return excused_; }
   // Returns the running host that has applied the most log entries. Its state is the newest, so we
   // check the clients' answers against it.
@@ -133,8 +131,8 @@ class LivenessPhase {
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // The time when all nodes had caught up, or nullopt if they have not yet. The preferred leader
-  // (highest priority) must take office within a fixed time after this.
+  // The time at which all nodes first had equal logs after the faults, or nullopt if that has not
+  // happened yet.
   std::optional<VirtualTime> equal_since_;
 };
 

@@ -230,8 +230,8 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   }
   const auto* response = std::get_if<ClientResponse>(&packet.message);
   if (response == nullptr || response->outcome != Outcome::kOk) return;
-  // Save the response for now. Once the node has finished running, we print everything that it did
-  // on a single line.
+  // Collect this response instead of printing it now, so that everything the node does in this step
+  // appears on one trace line.
   Pending& node = pending(packet.from.value() - 1);
   const std::string request = request_of(packet);
   std::string text = fmt::format("answers {}: {}", to, value_in(*response, workload_));

@@ -34,9 +34,9 @@ std::string trace_line(VirtualTime at, std::string_view who, std::string_view te
 // observes, and never affects the run. When tracing is off, it costs almost nothing.
 class Narrator {
  public:
-  // Creates a narrator that passes each line of the trace to `reader` and records it in `story`.
-  // Either of the two may be null. `workload` converts commands and replies to text. `story` and
-  // `workload` must outlive the narrator.
+  // The trace can go to two places: `reader` gets each line at once, and `story` stores the lines
+  // for later. Pass null for either one if it is not needed. `story` and `workload` must outlive
+  // the narrator.
   Narrator(TraceReader reader, Story* story, const Workload& workload)
       : reader_(std::move(reader)), story_(story), workload_(workload) {}
   // Returns true if anybody reads or records the trace of this run. If nobody does, callers can
@@ -49,12 +49,11 @@ class Narrator {
   // trace line. Call them before the node handles the input.
   // REQUIRES: tracing is on (on() returns true).
 
-  // Call this before the node handles a message. The trace will name the message as the reason why
-  // the node ran. If the message is unusually late, pass its total time in the network as
-  // `late_by`. Otherwise pass 0.
+  // Logs an incoming message in the trace. Pass 0 as `late_by` if the message arrived on time, and
+  // its age if it arrived late.
   void cause_message(const Host& host, const Packet& packet, Duration late_by);
-  // Tells the trace why the node's code is about to run. `text` describes the reason. If the node
-  // has received a message, call cause_message() instead.
+  // The trace has lines such as "its timer went off -> became candidate". This function supplies
+  // the text before the arrow. For a received message, use cause_message() instead.
   void cause(const Host& host, std::string text);
   // A node's line in the trace has the form "cause -> effect". This function sets the cause to
   // "wakes up", but only if no other cause has been recorded yet. Call it when the node wakes up to
@@ -74,8 +73,8 @@ class Narrator {
   // if a CHECK failed later, the trace would wrongly blame the node that ran last.
   void end_event() { acting_ = kNobody; }
 
-  // Call this whenever a node or client sends a message. Most messages are not printed. The trace
-  // shows only the clients' requests and the successful answers.
+  // Call this whenever a node or client sends a message. Printing every message would flood the
+  // trace. So this function prints only client requests and successful answers.
   void sent(VirtualTime at, const Packet& packet);
   // Saves the fate of a message (delivered or lost) for the reports made after the run. Call this
   // for every message. It prints nothing.
@@ -130,8 +129,8 @@ class Narrator {
   const Workload& workload_;
   // For each host, the trace text that has been collected but not printed yet.
   std::vector<Pending> pending_;
-  // The number of the host whose node is running now, or kNobody. If a CHECK fails, the trace names
-  // this node.
+  // The index of the host that is running right now, or kNobody. Used to say in the trace on which
+  // host a CHECK failed.
   size_t acting_ = kNobody;
   // The text of every request sent so far, keyed by (sender, request id). Used to print each answer
   // together with its request.

@@ -31,8 +31,8 @@ struct Violation {
   // The name of the oracle that found the violation. An oracle is a part of the simulator that
   // checks certain rules.
   std::string oracle;
-  // What went wrong, as a fixed text without names or numbers, such as "a leader replaced an entry
-  // of its log". Two runs count as the same failure if both this field and `oracle` are equal.
+  // The kind of failure, such as "a leader replaced an entry of its log". It contains no names or
+  // numbers, so that we can recognize the same failure in other runs.
   std::string clause;
   // A description of the violation, with names and numbers.
   std::string message;

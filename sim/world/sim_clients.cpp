@@ -314,8 +314,8 @@ void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
   const Duration restart_max = ms(params_.workload().attempt_timeout_ms());
   const Duration drawn(static_cast<int64_t>(scale(bits(lane.id.lane, lane.id.sequence, kRestart),
                                                   static_cast<uint64_t>(2 * restart_max.count()))));
-  // Schedule the client's restart. Half of the time it restarts at once, to test a retry that races
-  // with the original request.
+  // Restart the client either immediately or after a random delay. An immediate restart tests a
+  // retry while the original request is still in flight.
   queue_.push(queue_.now() + std::max(Duration(0), drawn - restart_max),
               EventKind::kClientOperation, number, lane_number);
 }
@@ -558,8 +558,8 @@ void SimClients::record(Client::Done& done, Lane& lane) {
   // An operation that was never sent cannot have had any effect. Count it as failed, and leave it
   // out of the history.
   if (!first_sent_at) return count(Operation::Status::kFailed);
-  // If the client had already sent this command earlier, that first request may have been executed.
-  // So even if the latest request ended with "not applied" or "expired", the outcome is unknown.
+  // A failed retry does not prove that the command was never executed, because the original request
+  // may have succeeded. So the outcome is unknown.
   const bool undecided = originally_sent_at &&
                          (done.outcome == Outcome::kNotApplied || done.reason == Reason::kExpired);
   count(work_.record(lane.id, lane.operation,

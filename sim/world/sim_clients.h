@@ -25,8 +25,8 @@ namespace tally::sim {
 
 class Oracles;
 
-// The maximum number of operations that one client can have in flight. Each runs in its own lane,
-// which works like a thread of the client.
+// A simulated client can run several operations at once, as if it had several threads. We call
+// these threads lanes. This is the maximum number per client.
 inline constexpr uint64_t kLanesPerClient = 16;
 // Returns the client that owns a lane (a simulated client thread). Lanes 1 to 16 belong to client
 // 0, lanes 17 to 32 to client 1, and so on.
@@ -56,11 +56,11 @@ class SimClients {
   void start();
   // Prevents all clients from beginning new operations. Operations in flight continue.
   void stop() { stopped_ = true; }
-  // Tests whether `nodes` can still commit entries: a special client, the prober, sends one
-  // command to them. The prober gives up after `limit`.
+  // Checks that the cluster works again, by sending a test command to `nodes`. Gives up if there is
+  // no answer within `limit`.
   void probe(Duration limit, std::vector<NodeId> nodes);
-  // Returns true if the nodes have committed the test command that probe() sent. It does not matter
-  // whether the state machine then accepted or refused the command.
+  // Returns true once the test command sent by probe() is committed, even if the state machine
+  // rejected it.
   bool probe_done() const { return probe_done_; }
 
   void on_receive(uint32_t client, const Envelope& envelope);
@@ -71,8 +71,8 @@ class SimClients {
   // Starts the client's next operation, or resumes one that was interrupted by a simulated restart.
   // `lane` says which of the client's threads runs it.
   void on_operation(uint32_t client, uint64_t lane);
-  // Call this when a client's timer event arrives. Returns true if it is time to wake the client,
-  // in which case the caller must call on_timer().
+  // Call this when a client's timer fires. Returns false if the timer is out of date. If it returns
+  // true, call on_timer() next.
   bool take_timer(uint32_t client, uint64_t generation);
   void on_timer(uint32_t client);
 
@@ -143,15 +143,16 @@ class SimClients {
     // previous sequence number (ClientOperation::REUSED). It does this at most once per sequence
     // number. This flag is true if it has already done so for the latest number.
     bool newest_reused = false;
-    // This session survives a restart of the client. It is used to test retries after a restart.
-    // Session number 0 means "not open".
+    // The session that the client keeps across a simulated restart, so that it can retry its
+    // command safely. Its `number` is 0 until it is opened.
     SessionId kept_session;
-    // The sequence number for the next request in `kept_session`. Like the session, this number
-    // survives a restart of the client.
+    // The next unused sequence number in `kept_session`. The client keeps it across restarts, so
+    // that it never uses a number twice.
     uint64_t kept_next_sequence = 1;
     // The time of the scheduled timer event, or VirtualTime::max() if none is scheduled.
     VirtualTime timer_at = VirtualTime::max();
-    // The number of the newest timer event. Older timer events are ignored when they arrive.
+    // Incremented each time the timer is set. A timer event that carries an older value is out of
+    // date, and is ignored.
     uint64_t timer_generation = 0;
     std::vector<Link> links;  // one for each node
   };
@@ -170,8 +171,8 @@ class SimClients {
   Bytes command_of(const Lane& lane) const;
   Client::Execute as_request(SimClient& client, Lane& lane);
   void guess_session(uint32_t client, const Lane& lane);
-  // An operation that tests a client restart (RESUMED) first opens a session, and then sends its
-  // command. Returns true during the first step.
+  // To test a restart, a client opens a session, sends a command, restarts, and resumes the
+  // session. Returns true if `lane` is at the first of these steps.
   static bool opens_session(const Lane& lane) {
     return lane.operation.manner() == ClientOperation::RESUMED && lane.numbered.sequence == 0;
   }

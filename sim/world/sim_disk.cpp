@@ -75,9 +75,8 @@ void SimDisk::free_unreferenced_files() {
     if (std::any_of(names_.begin(), names_.end(), refers)) continue;
     if (std::any_of(media_names_.begin(), media_names_.end(), refers)) continue;
     if (file.first_op != kNone || std::any_of(name_changes_.begin(), name_changes_.end(), refers)) {
-      // This deleted file cannot be freed yet, because a disk call or an unsynced directory change
-      // still refers to it. Set names_dropped_, so that this function tries again the next time it
-      // runs.
+      // It is too early to free this deleted file, because pending operations still use it.
+      // Remember that there is still something to clean up.
       names_dropped_ = true;
       continue;
     }
@@ -340,9 +339,9 @@ void SimDisk::sync(std::string_view name, DiskToken token) {
   enqueue(DiskCall::kSync, slot, token, status, covered);
 }
 
-// Adds a write or truncation to the file's list of unsynced calls.
-// REQUIRES: begin() was just called for this write or truncation, and its data was appended to
-// file.dirty_data.
+// Until the file is synced, a crash can undo a write or truncation. So this function only adds the
+// change to the file's unsynced changes.
+// REQUIRES: the caller has just called begin() and appended the data to file.dirty_data.
 void SimDisk::add_dirty(File& file, uint64_t offset, uint64_t bytes, uint64_t size_after,
                         bool is_write) {
   Dirty dirty;

@@ -142,9 +142,8 @@ class SimDiskHost {
   // Called just before and after each write or sync. The host can simulate a crash here by calling
   // SimDisk::freeze(). `file` may be empty for directory operations.
   virtual void disk_point(DiskPoint point, std::string_view file) = 0;
-  // Called after a successful sync, once for each write that the sync has made durable, in the
-  // order of the writes. It is not called for unsynced writes that happen to survive a crash. Use
-  // media() to see those.
+  // Called for each write that a sync has just made durable, oldest first. Not called for unsynced
+  // writes that survive a crash by luck.
   virtual void disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) = 0;
   // Asks the host whether a disk call should fail. Returns the error that the call should report,
   // or kOk to let it succeed. SimDisk asks only after set_faults(true).
@@ -225,8 +224,9 @@ class SimDisk final : public Disk {
   // Simulates bit rot by flipping one bit on the disk. The bit's position is computed from `place`,
   // which can be any number: a value that is too large wraps around.
   std::string rot(uint64_t place, std::string_view prefix);
-  // Simulates a write that went to the wrong sector: moves the data of one sector to another, and
-  // leaves zeros behind. `place` selects both sectors.
+  // A faulty disk may write data to the wrong sector. To simulate this, copy one sector over
+  // another, and fill the original with zeros. Both sectors are computed from the random number
+  // `place`.
   std::string misdirect(uint64_t place, std::string_view prefix);
   // Makes one sector unreadable. `place` selects the sector.
   std::string spoil(uint64_t place, std::string_view prefix);
@@ -320,9 +320,7 @@ class SimDisk final : public Disk {
     std::vector<uint64_t> spoiled;
     // The writes and truncations that are not synced yet, in the order in which they were made.
     std::vector<Dirty> dirty;
-    // The bytes of all unsynced writes, one after the other. A truncation is stored as a write of
-    // zeros over the part that it cuts off, so that the old data does not reappear if the file
-    // grows again.
+    // One shared buffer for the bytes of all unsynced changes to this file, oldest first.
     std::string dirty_data;
     // Disk calls on a file complete one at a time, so they wait in a queue. These are the indexes
     // in ops_ of the first and the last call in that queue.
@@ -353,8 +351,8 @@ class SimDisk final : public Disk {
     // The file on which this disk call works, as a position in files_. kNone if the call works on
     // the directory.
     uint32_t file = kNone;
-    // The index of the next entry in a linked list: either a queue of unfinished calls, or the list
-    // of free entries.
+    // The "next" pointer of a linked list, stored as an index. Used both for the queues of pending
+    // calls and for the free list.
     uint32_t next = kNone;
     DiskToken token = 0;
     // This is 0 for the first call on a file (or directory), 1 for the second, and so on. It seeds

@@ -305,8 +305,8 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // The simulator may corrupt only the bytes before `newest_offset`. After zeroing part of the
-  // file, we no longer know the right value. 0 is safe, because it allows no corruption at all.
+  // We may have just erased the file's newest write, so `newest_offset` is no longer reliable.
+  // Reset it to 0, which is always safe.
   files_[slot].newest_offset = 0;
 }
 

@@ -77,8 +77,8 @@ uint64_t SimNetwork::bits(uint32_t link_number, uint64_t ordinal, NetworkAspect 
 // delayed or duplicated. Messages to and from clients can only be delayed.
 SimNetwork::Effects SimNetwork::choose_effects(uint32_t link_number, uint64_t ordinal,
                                                bool between_nodes) const {
-  // An optimization: hash the inputs that all random decisions below have in common just once. This
-  // does not change the results.
+  // The random seed for this message. All decisions below are derived from it, so compute it only
+  // once, for speed.
   const uint64_t message =
       draw(seed_, static_cast<uint64_t>(Stream::kNetwork), link_number, ordinal);
   // Returns true if an effect, such as a loss, happens to this message. It always happens if
@@ -106,8 +106,8 @@ void SimNetwork::record(NetworkAspect effect) {
 }
 
 bool SimNetwork::is_forced(NetworkAspect aspect) const {
-  // We must encode the message (kCodec) if we must corrupt it (kCorrupt), because corruption
-  // changes the encoded bytes.
+  // Forcing corruption (kCorrupt) also forces serialization (kCodec), because otherwise there would
+  // be no bytes to corrupt.
   if (aspect == NetworkAspect::kCodec) aspect = NetworkAspect::kCorrupt;
   return (forced_mask_ >> static_cast<int>(aspect) & 1) != 0;
 }
@@ -239,8 +239,8 @@ void SimNetwork::send(Packet&& packet) {
   deliver(std::move(packet), number, after, params_.fifo());
 }
 
-// Returns the active MESSAGES fault that will lose, delay or duplicate this message, or nullopt if
-// there is none.
+// Returns the fault that will lose, delay or duplicate this packet, or nullopt if no fault applies
+// to it.
 std::optional<SimNetwork::Strike> SimNetwork::find_strike(uint32_t from, uint32_t to,
                                                           const Packet& packet) {
   if (strikes_.empty()) return std::nullopt;

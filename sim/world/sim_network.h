@@ -138,8 +138,9 @@ class SimNetwork {
   void reset(uint32_t from, uint32_t to);
   bool is_cut(uint32_t from, uint32_t to) const { return link(from, to).cuts > 0; }
 
-  // A fault of kind MESSAGES that is in effect now. It loses, delays or duplicates messages of
-  // certain types on certain links between nodes.
+  // A test can tell the network to lose, delay or duplicate certain messages. For example: "lose
+  // the next 3 heartbeats from node 1 to node 2". This struct holds one such rule while it is
+  // active.
   struct Strike {
     // The position of the fault in the plan.
     uint64_t id = 0;
@@ -173,8 +174,8 @@ class SimNetwork {
   void strike(Strike strike) { strikes_.push_back(std::move(strike)); }
   void end_strike(uint64_t id);
   bool has_struck() const { return !struck_.empty(); }
-  // Returns the messages that were lost, delayed or duplicated by a fault (see strike()) since the
-  // last call.
+  // Returns the list of messages that injected faults have lost, delayed or duplicated, and clears
+  // the list.
   std::vector<Struck> take_struck() { return std::exchange(struck_, {}); }
 
   // Makes the network reliable for the rest of the run: ends all faults, and stops losing,
@@ -203,8 +204,8 @@ class SimNetwork {
   // Returns the messages that the network has randomly lost, delayed, duplicated or corrupted.
   // Losses caused by partitions or overload are not included.
   const std::vector<Noise>& noise() const { return noise_; }
-  // Turns a record such as "this heartbeat was lost" into the instruction "lose this heartbeat",
-  // for replaying the run.
+  // Converts `noise` (for example, a random message loss) to its protobuf form, so that it can be
+  // saved and replayed.
   NoiseEvent noise_event(const Noise& noise) const;
   // Describes a bug that was found in the encoding or decoding of messages, or is empty if none was
   // found. For example, the decoder has accepted a corrupted message, or a decoded message differs
@@ -246,9 +247,9 @@ class SimNetwork {
     VirtualTime busy_until{};
     // The microsecond in which this link last sent a message.
     int64_t sent_at_us = -1;
-    // The types of the messages that this link sent in the microsecond `sent_at_us`. The list is
-    // used to number messages with the same type and time, so that a replay of the run can tell
-    // them apart.
+    // To replay a message loss, we must say which message was lost, such as "the 2nd heartbeat sent
+    // at 500 us". To get the "2nd", we count the heartbeats in this list. It is cleared every
+    // microsecond.
     std::vector<MessageType> sent_types;
     // Faults scheduled for future messages on this link, such as "lose the first heartbeat after 50
     // ms". Sorted by time.

@@ -130,9 +130,8 @@ void Story::see_log(const Host& host) {
   const NodeStatus status = host.status();
   std::vector<Term>& terms = log_terms_[host.number()];
   terms.resize(status.last_index.value());
-  // Find the last entry that has not changed since the previous call, by comparing each entry's
-  // term with the one that we saved. By Raft's Log Matching Property, all earlier entries are
-  // unchanged too.
+  // Find where the new entries begin. A Raft log changes only at its end, so go backwards until we
+  // reach an entry that we have seen before.
   LogIndex known = status.last_index;
   while (known > status.base_index && terms[known.value() - 1] != host.term_at(known)) {
     known = known - 1;

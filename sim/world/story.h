@@ -68,8 +68,8 @@ class Story {
     std::string text;
   };
 
-  // The state of a simulated machine, recorded whenever it changes. If no Raft node is running
-  // there, the inherited NodeStatus fields keep their defaults.
+  // The state of one simulated machine at one point in time. The inherited NodeStatus fields are
+  // filled in only if Raft is running on the machine.
   struct NodeState : NodeStatus {
     uint64_t event = 0;
     VirtualTime at;
@@ -84,11 +84,11 @@ class Story {
     friend bool operator==(const NodeState&, const NodeState&) = default;
   };
 
-  // The parts of a host's state that are recorded as text (see Detail):
-  // - kMembers: the members of the group, as the node knows them.
-  // - kFollowers: what a leader knows about its followers.
-  // - kSessions: the open sessions of clients.
-  // - kUnsyncedFiles: the files that have unsynced writes.
+  // The kinds of information that we record as text about each host:
+  // - kMembers: which nodes it believes to be in the group.
+  // - kFollowers: what it knows about its followers, if it is the leader.
+  // - kSessions: its open client sessions.
+  // - kUnsyncedFiles: its files with unsynced writes.
   enum class Topic : uint8_t { kMembers, kFollowers, kSessions, kUnsyncedFiles };
   static constexpr size_t kTopicCount = 4;
 
@@ -229,8 +229,8 @@ class Story {
   std::vector<std::array<std::string, kTopicCount>> latest_details_;
   std::vector<FaultSpan> faults_;
   std::vector<LogEntry> log_entries_;
-  // For each host: the term of each log entry, from log index 1 on. The next call of see_log()
-  // compares the log with these terms to find out which entries have changed.
+  // We need to notice when a host appends or overwrites log entries. So for each host, we save the
+  // terms of all its entries, starting at index 1, and compare them with its log later.
   std::vector<std::vector<Term>> log_terms_;
   std::vector<Request> requests_;
 };

@@ -289,9 +289,8 @@ void World::after_step(Host& host) {
   narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
 }
 
-// Gives the clients more time if they have received almost no answers, because the run would
-// otherwise prove nothing. Called when the main part of the run (the safety phase) is about to end.
-// Returns true if the phase was extended.
+// Makes the run longer if the clients have received almost no answers, because we need answers to
+// check. Returns true if the run was extended.
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;
@@ -392,9 +391,8 @@ void World::fill_counts() {
 }
 
 RunResult World::result_of_failed_check(const std::string& message) {
-  // The simulator compares `clause` to decide whether two runs have failed in the same way. So put
-  // only the condition of the CHECK into it. Leave out the line number, which changes whenever the
-  // file is edited.
+  // Identify the failure by its "CHECK(...)" text alone, without the line number. That way, we
+  // still recognize the failure after the source file has been edited.
   std::string clause = message;
   const size_t begin = clause.find("CHECK(");
   const size_t end = clause.find(") failed");

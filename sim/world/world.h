@@ -43,7 +43,8 @@ namespace tally::sim {
 // REQUIRES: params_error() and complete_plan() find no error in this RunSpec.
 // REQUIRES: the list `healed` below contains only ids of existing nodes, and no id twice.
 struct RunSpec {
-  // If you add a member that influences the run, also add it to RunRequest in scenario.proto.
+  // If you add a field that affects the simulation, add it to RunRequest in scenario.proto too.
+  // Otherwise, runs in child processes will not get it.
   uint64_t seed = 0;
   Params params;
   std::vector<Fault> plan;
@@ -150,9 +151,8 @@ struct RunResult {
   bool liveness_excused = false;
   // The number of the event in which the first fault of the plan began, or 0 if none began.
   uint64_t first_fault_event = 0;
-  // The random choices of this run: which messages the network lost or disturbed, which operations
-  // the clients performed, and when the faults began. Another run can repeat these choices from the
-  // record. Filled only if RunSpec::record is true.
+  // The random choices that this run made, such as which messages were lost, so that another run
+  // can repeat them. Filled only if RunSpec::record is true.
   RunRecord record;
   // The requests of the clients, and the answers that they received. Filled only if the run uses
   // the counter state machine.
@@ -170,8 +170,8 @@ class World {
 
   // Simulates the whole run and checks its results. Call this only once.
   RunResult run();
-  // Returns the record that says which event of the run led to which other event.
-  // REQUIRES: RunSpec::explain is true.
+  // If RunSpec::explain is true, the simulator records all events and their causes. This function
+  // returns that record. Do not call it if the option is off.
   const Story& story() const { return *story_; }
   // Returns the result for a run that was aborted by a failed CHECK. `message` is the CHECK's error
   // message. The failure is reported as a violation named "check".
@@ -194,7 +194,7 @@ class World {
   void fill_counts();
   bool over() const { return phase_ == Phase::kDone || oracles_.violation().has_value(); }
 
-  // ---- world_trail.cpp: writes hashes of the run to a file, so that two runs can be compared
+  // ---- world_trail.cpp: logs the run's events to a file, for comparison with another run
   std::string describe(const Event& event) const;
   void print_trail();
 

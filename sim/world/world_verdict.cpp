@@ -24,8 +24,8 @@ void World::judge() {
 void World::judge_vacuity() {
   uint64_t fired = 0;
   for (const uint64_t count : faults_.fired()) fired += count;
-  // The clients' counts may be one too high, because they include a test request that the simulator
-  // itself sends at the end of the run.
+  // These counts include not only the clients' requests, but also one health check that the
+  // simulator sends at the end of the run.
   const SimClients::Counts& counts = clients_.counts();
   if (result_.committed_count == 0 && cluster_->has_status()) {
     result_.reason = "nothing was committed in the safety phase";

@@ -206,8 +206,8 @@ class Verdicts(unittest.TestCase):
     def test_every_unknown_says_why(self):
         # Build a history that is hard enough to make the checker give up.
         chain = [unknown(10 * i + k, 1, 0, 2 ** k, upper=10**9) for i in range(9) for k in range(9)]
-        # Make the history harder to check by adding 30 rejected increments. The checker needs a
-        # search to decide whether each rejection was correct.
+        # This test needs a history that is too hard for the checker. Rejected increments are
+        # expensive to verify, so add 30 of them.
         for j in range(30):
             chain += [operation(1000 + j, 1, 5, 10 + 2 * j, delta=10**9 - 400 - 37 * j, upper=10**9,
                                 status="rejected", reason="bounds"),

@@ -177,9 +177,8 @@ TEST(CheckerHandMade, UnknownSaysWhereAndWhy) {
   EXPECT_EQ(check_history(history, {}).verdict, Verdict::kOk);
 }
 
-// About 50,000 increments got no answer, and a read returns a value that is possible only if nearly
-// all of them took effect. The checker must handle them in bulk, without a search step or a stack
-// frame for each one.
+// A scalability test: the checker must handle 50,000 increments with unknown outcomes quickly, and
+// without overflowing the stack.
 TEST(CheckerHandMade, AGapThatTakesThousands) {
   constexpr int64_t kThreeCount = 50'000;
   History history;
@@ -261,8 +260,8 @@ TEST(CheckerHandMade, AViolationComesDownToWhatContradicts) {
   const History forced = parse_history("+3->3 [0,1]; rej+1<=5>=3 [5,6]; +2->5 [8,9]");
   const CheckResult late = check_history(forced, {});
   EXPECT_EQ(late.verdict, Verdict::kViolation);
-  // The checker blames only the rejected operation. It must not claim that this operation is
-  // impossible on its own: a rejection would be correct if the counter were 5.
+  // This flag means "the reported operations are enough to prove the bug". Here they are not,
+  // because the report contains only the rejected increment.
   EXPECT_FALSE(late.culprits_contradict) << late.reason;
   // The four increments before the get leave the counter at 11, but the get returns 4. So the
   // checker must blame the get.

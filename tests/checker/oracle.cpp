@@ -290,8 +290,8 @@ TestCase make_small_case(uint64_t seed) {
   TestCase result;
   result.options.initial = draw_initial(random);
   if (random.chance(10)) result.options.max_clock_error_ns = random.between(1, 3);
-  // To test backtracking, sometimes limit the checker to one or two candidates per step, so that it
-  // often guesses wrong at first.
+  // Sometimes let the checker try only one or two orderings at a time, so that it hits dead ends
+  // and we test its backtracking.
   if (random.chance(50)) result.options.beam_width = static_cast<size_t>(random.between(1, 2));
   const Shape shape = draw_shape(random, result.options.initial, random.chance(30));
   execute_all(random, shape, result);

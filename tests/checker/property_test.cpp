@@ -27,8 +27,8 @@ bool far_from_64_bit_edges(const TestCase& test) {
                      [&](const Operation& op) { return is_small(op.value) && is_small(op.delta); });
 }
 
-// Generates a random history in which all values are so small that a test can add a constant to
-// them, or negate them, without an overflow.
+// Returns a random test case whose numbers are far from the 64-bit limits. Tests can then do
+// arithmetic on these numbers without overflow.
 TestCase any_movable_case() {
   TestCase test = any_case();
   RC_PRE(far_from_64_bit_edges(test));

@@ -10,7 +10,7 @@ namespace {
 // whether they took effect.
 CounterOps ops_with_a_detour() {
   CounterOps ops;
-  // An answered increment, which took the counter from 0 to 5.
+  // A client successfully increments the counter from 0 to 5.
   ops.completed.push_back({.pre = 0, .post = 5, .invoke = 0, .ret = 10, .index = 0});
   ops.ambiguous.push_back(
       {.delta = 1, .lower = kValueMin, .upper = kValueMax, .invoke = 0, .index = 1});
@@ -54,7 +54,8 @@ class CheckerStates : public testing::Test {
   // The state in which the checker's search starts: the counter is 0, and no increment has been
   // applied.
   Layer direct_;
-  // The checker's state after a detour: the counter went up by 1 and down by 1, so it is 0 again.
+  // The tests need two different search states in which the counter is 0. One is the initial state.
+  // This is the other, reached by adding 1 and subtracting 1.
   Layer detour_;
   Layer next_;
 };
@@ -98,8 +99,8 @@ CounterOps ops_behind_three(int64_t last_invoke) {
   return ops;
 }
 
-// Asks the checker: can three +1 increments bring the counter to 3 by time 10, if the last one
-// starts at time `last_invoke`? Returns 1 for yes and 0 for no.
+// Three clients each add 1, and the last of them starts at time `last_invoke`. Another client has
+// seen the value 3 by time 10. Returns 1 if the checker accepts this history, and 0 otherwise.
 size_t several_lead_up(int64_t last_invoke) {
   const CounterOps ops = ops_behind_three(last_invoke);
   const CheckOptions options;

@@ -133,8 +133,8 @@ TEST_F(VerifyLinearization, RefusesEverythingElse) {
 }
 
 TEST_F(VerifyLinearization, RefusalsHaveTheirTimeToo) {
-  // Operation 3 returns at time 6, exactly when operation 1 is invoked. The two then count as
-  // concurrent, so an order that puts 1 before 3 is valid.
+  // Let operation 3 end at the very moment when operation 1 starts. Such operations count as
+  // concurrent, so either order is valid.
   history_[3].return_ns = 6;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
   history_[3].return_ns = 5;
@@ -147,9 +147,8 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // The verifier tracks only one value, and resets it to 0 whenever it moves on to another counter.
-  // In the order "increment A, use B, read A", it would therefore accept a read of 0, although A is
-  // 1. So it must insist that each counter's operations are listed together.
+  // The verifier can track only one counter at a time. So it must reject an order that mixes
+  // counters, or it would miss this wrong value.
   history_[1].value = 0;
   expect_wrong({0, 3, 1}, "do not stand together");
 }

@@ -32,8 +32,8 @@ ENTRY_BYTES, ENTRY_DATA_BYTES = 56, 32
 # How many bytes a node may use for each waiting request, and for each answer that a client has not
 # read yet.
 WAITING_BYTES, ANSWER_BYTES = 1024, 512
-# The time that a node is assumed to need for writing a snapshot. Its log keeps growing during this
-# time, so the limit on its memory must allow for the extra entries.
+# The estimated time to write a snapshot. We use it to calculate how much the log may grow in the
+# meantime.
 SNAPSHOT_SECONDS = 1
 
 NOT_APPLIED = ("-TRYAGAIN NOT_APPLIED", "-CLUSTERDOWN NOT_APPLIED")
@@ -42,8 +42,7 @@ SUSTAINED_SECONDS = 3
 # flight each. That is 16,384 requests, and the node's queue holds only 10,000. With 128 clients,
 # the requests would still fit.
 NATIVE_CLIENTS, NATIVE_PIPELINE = 256, 64
-# Each Redis client sends many requests at a time. A node cannot keep up with 1000 such clients, but
-# it can with 128.
+# 1000 Redis clients are enough to overload a node. With 128, the node can still keep up.
 REDIS_CLIENTS, REDIS_SUSTAINED_CLIENTS = 1000, 128
 IDLE, BUSY = 10_000, 1000
 IDLE_BYTES, BUSY_RATIO = 2048, 0.7
@@ -87,7 +86,7 @@ class Overload:
     accepted: int
     # For each kind of refusal: how many increments were refused in this way.
     refused: dict
-    # The kinds of refusal that guarantee that the increment was not applied.
+    # The error answers that mean "this increment was definitely not applied".
     certain: tuple
     # Median latency of the accepted increments, in seconds, from sending to answer.
     p50: float
@@ -138,8 +137,9 @@ class Crowd:
     # means that the idle connections cost 10 %. There is one ratio for each repetition of the
     # measurement.
     ratios: list
-    # Like `ratios` above, but for clients that use Tally's own protocol instead of the Redis
-    # protocol. Empty if this was not measured.
+    # We measure the throughput of Tally's native protocol with and without idle connections. Each
+    # measurement adds one ratio (with / without) to this list. The list is empty if we skip these
+    # measurements.
     native_ratios: list
     slow: crowd.CutOff
     slow_bound: int  # how much memory a node may use because of slow readers

@@ -128,9 +128,8 @@ class SlowReaders:
     def __init__(self, port, count, question, greeting=b""):
         self.question = question * max(1, 16_384 // len(question))
         self.taken_at = {}  # when the node last accepted data, by connection
-        # If a client does not read its answers, the node first stops reading its requests, and
-        # later disconnects it. This is the longest delay measured so far between the two, in
-        # seconds.
+        # The longest stall measured so far, in seconds. A stall begins when the node stops reading
+        # from a connection, and ends when the node closes it.
         self.stalled = 0
         for _ in range(count):
             connection = connect(port, small=True)

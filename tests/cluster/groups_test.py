@@ -130,8 +130,8 @@ def test_one_command_replaces_a_node_in_all_groups():
 def test_leaders_are_spread_and_their_heartbeats_travel_together():
     names = ["counter", *(f"g{number}" for number in range(11))]
     with Groups(",".join(names)) as cluster:
-        # Repeat `tallyctl rebalance` until the leaders are evenly spread. On a busy computer, an
-        # election can undo a transfer of leadership.
+        # Rebalancing should make each node the leader of four groups. On a busy computer, an
+        # unexpected election can spoil the result. So retry until the numbers are right.
         wait_for(lambda: cluster.rebalance() == {1: 4, 2: 4, 3: 4}, "three nodes share the work")
         cluster.stop(3)
         wait_for(lambda: cluster.rebalance() == {1: 6, 2: 6}, "two nodes share the work")

@@ -65,8 +65,9 @@ class Wires:
             # node is down.
             holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec sleep infinity"],
                                       stdout=subprocess.PIPE)
-            # The process prints an empty line once the namespace exists. Wait for this line,
-            # because the code below moves a network interface into the namespace.
+            # The new process needs a moment to create the network namespace, and then prints an
+            # empty line. Wait for that line, because we cannot configure the namespace before it
+            # exists.
             holder.stdout.readline()
             self.holders[node] = holder
             run("ip", "link", "add", f"n{node}", "type", "veth", "peer", "name", f"p{node}")

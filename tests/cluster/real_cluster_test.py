@@ -371,9 +371,8 @@ def test_a_damaged_node_meets_a_replaced_leader():
         cluster.join(1)
         cluster.ctl("members", "replace", "1", f"1={cluster.address(1)}")
         cluster.ctl("transfer", "1")
-        # Node 5 restarts with a damaged log, and needs the leader to repair it. But the leader
-        # joined the cluster while node 5 was down. So node 5 must first learn from its peers that
-        # the leader is a member.
+        # Restart node 5 with a damaged log. It must follow the new leader, although that leader
+        # joined the cluster while node 5 was down.
         cluster.start(5)
         wait_for(lambda: "follows n1" in cluster.log(5).partition("damaged")[2],
                  "the damaged node 5 follows node 1")
@@ -412,9 +411,9 @@ def test_a_node_catches_up_through_old_lists_of_members():
         for node in (4, 5):
             cluster.join(node)
             cluster.ctl("members", "add", f"{node}={cluster.address(node)}")
-            # When node 3 catches up later, it should for a while know about node 4, but not about
-            # node 5. So the log entries that add these two nodes must not arrive in the same
-            # message. Put 700 other entries between them, which is more than one message holds.
+            # We want to test what node 3 does with an outdated list of members while it catches up.
+            # If both membership changes arrived in one message, it would skip straight to the final
+            # list. So put 700 entries between them.
             cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.ctl("transfer", "5")
         # Restart node 3. It must catch up from the new leader, node 5, although its own log does
@@ -491,7 +490,8 @@ def test_a_new_disk_gets_no_vote_from_a_stranger():
         cluster.kill(2)
         shutil.rmtree(cluster.data(2))
         cluster.join(2)
-        # Node 3 starts for the first time, so it does not know that node 2 once had data.
+        # Node 2 has lost its disk, and node 3 is brand new. They must not elect a leader, because
+        # the committed data would then be lost.
         cluster.start(3)
         time.sleep(3)
         expect(cluster.leader() is None, "two nodes without data have elected a leader")
@@ -896,8 +896,8 @@ def test_a_full_disk_frees_what_it_can():
         flags = (*FAST, "--config", config.name)
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
-            # Write enough entries to fill several log files. Later, the node must recover from a
-            # full disk by deleting them, and one file would not free enough space.
+            # Write 140,000 entries, which fill several log files. The node will later have to
+            # delete these files to recover from a full disk.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
             # Do not fill the disk while the node is still preparing its next log file (wal-*.new).
             # On a full disk, the node would delete the unfinished file, and the disk would have
@@ -1088,8 +1088,8 @@ def test_the_file_node_and_the_log_are_of_one_directory():
         flipped = text[:peer.start(1)] + str((int(peer[1]) + 1) % 10) + text[peer.end(1):]
         (data / "NODE").write_text(flipped)
         refused("NODE: damaged, its checksum does not fit", "Bring it back from any copy")
-        # Try to make the node believe that it has never run. Delete its log. Also edit its metadata
-        # file, NODE, to remove the line that counts the writes to the log ("batch: N").
+        # The line "batch: N" in the file NODE shows that the node has written to its log. Remove
+        # this line and delete the log. The node now looks as if it had never run.
         (data / "NODE").write_text(re.sub(r"^batch: \d+\n", "", text, flags=re.MULTILINE))
         for file in data.glob("wal-*"):
             file.unlink()
@@ -1337,9 +1337,8 @@ def test_a_wiped_node_stays_out():
             cluster.start(wiped, *flags)
             process = cluster.processes.pop(wiped)
             expect(process.wait(timeout=20) == 3, f"it must not take part: {cluster.log(wiped)}")
-        # A node with the wrong cluster name can fail in two ways, and both are correct. Its peers
-        # may refuse the name, or the node itself may notice that its data directory belongs to a
-        # different cluster.
+        # Accept either error message: the peers may reject the wrong cluster name, or the node may
+        # notice the mistake itself.
         expect("cluster 'other'" in cluster.log(wiped) or "belongs to node" in cluster.log(wiped),
                cluster.log(wiped))
         # Start a second process with the data directory of a running node. It must refuse to start.

@@ -171,8 +171,8 @@ def test_a_restarted_follower_serves_at_once():
                     expect_within(2, time.monotonic() - began, command)
 
 
-# A redis-py program that tries to use WATCH, which Tally does not support. The first try uses the
-# helper transaction(). The second ignores the error, and executes the transaction anyway.
+# A test script that tries in two ways to run a Redis transaction with WATCH. Tally does not support
+# WATCH, so both tries must fail.
 WATCHING = """
 import redis, sys
 client = redis.Redis(port=int(sys.argv[1]))
@@ -256,9 +256,8 @@ def test_libraries_count_through_leader_kills():
         files = {where: pathlib.Path(home) / f"count-{where}" for where in ("followers", "all")}
         began = {}
         for name, command in libraries.items():
-            # We will kill the leader, and each library must cope in two situations. With
-            # "followers", it connects only to the followers. With "all", it knows all nodes and
-            # connects to the leader first.
+            # We are going to kill the leader. This affects a client differently if it is connected
+            # to the leader than if it is connected to a follower. So start one client of each kind.
             for where, ports in (("followers", followers), ("all", everyone)):
                 files[where].touch()
                 words = [*command, f"{name}-{where}", str(files[where]), *ports]
@@ -281,9 +280,8 @@ def test_libraries_count_through_leader_kills():
             cluster.start(killed)
             time.sleep(1)
             if round_number == 1:
-                # Some clients know only the two nodes that were followers at the start, and need
-                # these nodes to stay up. Stop those clients now, because the last round kills the
-                # current leader, which may be one of the two.
+                # Tell the clients that use only follower nodes to exit, and wait for them. They
+                # need their nodes to stay up, but from now on we may kill any node.
                 files["followers"].unlink()
                 for (_, where), process in began.items():
                     if where == "followers":

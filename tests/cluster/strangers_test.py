@@ -233,8 +233,9 @@ def test_strangers_leave_the_redis_ports_their_sessions():
 
         said = [count(node) for node in cluster.ids]
         expect(said == [b":1\r\n", b":2\r\n", b":3\r\n"], f"{said}")
-        # Some sessions are reserved for the nodes. So even a node that restarts during the attack
-        # must be able to open a session and serve Redis clients.
+        # A node needs a session of its own to serve Redis clients. Restart the leader, so that it
+        # has to open a new one. This must work even though attackers have used up the ordinary
+        # sessions.
         cluster.kill(leader)
         cluster.start(leader)
         cluster.wait_leader()
@@ -301,8 +302,8 @@ def test_one_address_cannot_take_all_keys():
             cluster.ctl("inc", "hits", "--once", f"mine-{i}")
         cluster.ctl("transfer")
         cluster.wait_leader()
-        # We have now reached our limit of idempotency keys. Wait until all nodes know this, so that
-        # any of them refuses the next increment.
+        # Wait until all nodes have caught up. A lagging node would not know yet that this client
+        # has reached its limit of idempotency keys.
         cluster.wait_equal()
         done = cluster.ctl("inc", "hits", "--once", "one-more", code=3)
         expect("keys_full" in done.stderr and "--keys-per-address-max" in done.stderr, done.stderr)
@@ -508,8 +509,9 @@ def test_a_forged_entry_is_reported_and_repaired():
         # commit_index, round and sent_at_ns.
         append = (integer(1, term + 1) + integer(2, index) + integer(3, term) +
                   integer(4, index + 1) + integer(5, 1) + integer(6, 2000))
-        # `hello` is a real handshake from the leader, but it is addressed to another node. Append a
-        # new recipient field that names the victim. In protobuf, the last value of a field wins.
+        # We have captured a handshake that the leader sent to another node. To reuse it, we must
+        # change its recipient (field 8) to the node under attack. Protobuf lets us override a field
+        # by appending it again.
         wanted_node_id = 8
         payload = text(1, hello + integer(wanted_node_id, victim))
         head = b"TLNT" + struct.pack("<HHII", 1, 0, len(payload), 0)
@@ -570,8 +572,8 @@ def test_a_counter_that_changes_is_not_removed():
             stopped.set()
             thread.join()
         expect(removed > 0, "the unused counter is removed")
-        # Count how often the counter was removed. The first increment after each removal returns 1.
-        # So does the very first increment of the test, which must not be counted.
+        # Count how often the counter was removed. An increment returns 1 whenever it creates the
+        # counter. Subtract one, because the first creation did not follow a removal.
         resets = sum(value == 1 for value in applied) - 1
         print(f"   {len(applied)} increments, {resets} removals of the busy counter")
         for before, value in zip(applied, applied[1:]):

@@ -234,8 +234,8 @@ def test_certificates_that_are_not_valid():
         # talk() would return a TLS error instead.
         expect(talk(cluster, 1, home / "node2", home) == "closed", "a good certificate")
 
-        # Now tallyctl uses the invalid certificates, and its error messages must explain the
-        # problem.
+        # Checks that tallyctl fails with the certificates in `directory`, and that its error
+        # message contains all `words`.
         def refused(directory, *words):
             done = cluster.ctl("--tls", str(directory), "get", "hits", code=2)
             for word in words:

@@ -1,6 +1,5 @@
-// Tests the class Client, which sends the operations of a client program to the cluster. The test
-// plays the nodes: it gives whatever answers it needs, and checks which final outcome the client
-// reports for each operation.
+// Unit tests for Client. Each test starts an operation, fakes the cluster's replies, and checks the
+// outcome that Client reports.
 #include "core/client/client.h"
 
 #include <gtest/gtest.h>
@@ -146,9 +145,8 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
-  // A follower has forwarded the request, and the leader has refused it because its table of
-  // idempotency keys is full. But the network can deliver a forwarded request twice, and the leader
-  // might execute the other copy. So the follower must answer "unknown".
+  // Reply with the error "too many idempotency keys" and the outcome "unknown". A real follower
+  // sends this combination when the leader refuses a forwarded request.
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
   // The leader has no room for another idempotency key. This may not change for days. So the client
   // must stop retrying, and return the error to its caller.

@@ -35,8 +35,8 @@ Time Forger::time(Time right) {
   }
 }
 
-// Returns an index and a term for a forged message. Takes them from an entry near the end of the
-// receiver's log, and sometimes changes them, so that they may match no entry.
+// A forged message needs a log index and a term. Copy them from one of the receiver's last entries,
+// so that they look real. Sometimes change them, to test wrong values too.
 EntryMark Forger::mark(const Raft& receiver) {
   const Log& log = receiver.log();
   const uint64_t back = std::min(choose(4), log.last_index() - log.base_index());

@@ -1,5 +1,5 @@
-// Tests changes of the members: the class Members, and how Raft replaces the voters of a running
-// group (thesis, chapter 4).
+// Tests membership changes: adding and removing nodes while a Raft group is running (Raft thesis,
+// chapter 4).
 #include "core/raft/members.h"
 
 #include <gtest/gtest.h>
@@ -287,15 +287,16 @@ TEST_F(RaftMembers, AChangeThatNeedsANodeWhoseProcessHasEndedIsRefusedAtOnce) {
   group.step(1, {PeerGone{NodeId(3)}});
   EXPECT_TRUE(group.raft(1).followers()[1].is_silent);
   EXPECT_NE(group.change_members(1, members_of({1, 3})), "");
-  // Node 3 was reported as gone, but this turns out to be wrong: it answers again.
+  // It was a false alarm: node 3 is still alive. Reconnect it, and give it time to answer the
+  // leader.
   group.heal();
   group.run(200ms);
   change({1, 3});
   EXPECT_EQ(members(3), Members(members_of({1, 3})));
 }
 
-// A new leader does not know yet which nodes are running. So it must refuse a change of the members
-// if the new majority would depend on a voter that has not answered it yet.
+// Right after an election, the leader does not know which nodes are up. A membership change that
+// needs a dead node would get stuck. So the leader counts only on voters that have answered it.
 TEST_F(RaftMembers, ANewLeaderReliesOnlyOnVotersThatHaveAnsweredIt) {
   group.isolate(3);
   group.step(1, {Transfer{NodeId(2)}});
@@ -388,9 +389,8 @@ TEST_F(RaftMembers, ARemovedVoterCanLeadUntilTheChangeIsCommitted) {
   // Node 1 restarts before node 2 has the second entry.
   group.drop(1, 2);
   group.restart(1);
-  // Only node 1 can win the election, because node 2's log is shorter. So node 1 must lead once
-  // more, although it is being removed from the voters. It commits its removal, and then node 2
-  // takes over.
+  // Check that the restart does not leave the group stuck. Node 1 must finish the interrupted
+  // membership change, so that node 2, the only remaining voter, becomes leader.
   group.run(10s);
   EXPECT_EQ(group.leader(), 2u);
   EXPECT_EQ(members(2), Members(members_of({-1, 2})));
@@ -445,8 +445,8 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
       media.hard_state.term, {last.index, last.term, last.log_time}, members(3), {.id = NodeId(3)});
   media.hard_state = formed.hard_state;
   media.entries.insert(media.entries.end(), formed.entries.begin(), formed.entries.end());
-  // Continue in a new RaftCluster. This test loses a committed entry on purpose, and the old
-  // RaftCluster would report that as a bug.
+  // This test deliberately loses a committed entry. RaftCluster remembers all commits, and would
+  // flag that as a bug. So create a new RaftCluster, which remembers nothing.
   RaftCluster next({.node_count = 5, .voter_count = 3});
   next.crash(1);
   next.crash(2);

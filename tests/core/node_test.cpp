@@ -260,8 +260,8 @@ class NodeTest : public ::testing::Test {
     return response;
   }
 
-  // Returns the leader's answer to a follower that wants to serve a read. It tells the follower to
-  // apply the log up to `index` first.
+  // Builds the leader's reply to a ReadIndexRequest: "You may serve the read once you have applied
+  // the log up to `index`."
   static ClientResponse read_index(uint64_t id, uint64_t index) {
     return {.request_id = id, .index = LogIndex(index), .term = Term(1)};
   }
@@ -451,8 +451,7 @@ TEST_F(NodeTest, AFullDiskThatTakesNoSnapshotIsAskedAgainNowAndThen) {
 
 TEST_F(NodeTest, ALeaderWithAFullDiskSaysThatNothingWasApplied) {
   lead_with_session();
-  // Fill the disk just before the request arrives, so that Raft learns of the full disk and of the
-  // request in the same step.
+  // Test the case in which the leader first notices its full disk while it is handling a request.
   storage_.full_ = true;
   increment(1);
   expect_answer(1, Outcome::kNotApplied, Reason::kDiskFull);
@@ -517,8 +516,8 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   request(4, ExecuteOnceRequest{
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
   expect_answer(4, Outcome::kNotApplied, Reason::kKeysFull);
-  // The follower has no room for more idempotency keys. Every write to the log cleans up expired
-  // keys. So the follower must trigger a write, by sending the leader a request that does nothing.
+  // The follower's table of idempotency keys is full. Old keys are cleaned up only when the log
+  // grows. So the follower must send the leader a dummy request, which adds a log entry.
   const auto* forwarded = last_to<ClientRequest>(2);
   ASSERT_NE(forwarded, nullptr);
   EXPECT_TRUE(std::holds_alternative<CloseSessionRequest>(forwarded->operation));
@@ -664,8 +663,8 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
   EXPECT_FALSE(storage_.writes_.back().hard_state);
 }
 
-// A node with a damaged log must get back all entries that were committed when its repair began.
-// Until then, it must not vote, and the leader does not count its acknowledgements.
+// A node with a damaged log must not vote or count towards commits until it has recovered all
+// previously committed entries.
 TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};
@@ -822,9 +821,8 @@ TEST_F(NodeTest, AReadIndexCoversAllThatWasAnsweredBefore) {
   EXPECT_EQ(answer(2)->index, LogIndex(3));
 }
 
-// To serve a read, a follower asks the leader for the commit index. The leader may answer only if a
-// majority still accepts it as leader. But the question itself shows that this follower does.
-// Leader plus follower make two of three nodes, so the leader can answer at once.
+// With three nodes, the leader can answer a follower's read request without a round of heartbeats.
+// The leader and that follower are already a majority.
 TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   lead_with_session();
   // Node 2 wants to serve a read, and asks how much of the log it must apply first.
@@ -1125,9 +1123,7 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   append_and_commit(2, 2);
   expect_answer(2, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(2)->age, Duration(0));
-  // This client asks the node to answer only after applying entry 1 of term 9. There is no such
-  // entry, because entry 1 has term 1. The client may have got these numbers from a different Raft
-  // group.
+  // This read refers to entry 1 with the wrong term: 9 instead of 1.
   read(3, 9, 1);
   // Entry 7 does not exist at all.
   read(4, 1, 7);
@@ -1356,8 +1352,8 @@ TEST_F(NodeTest, TakesASnapshotAfterSoManyBytesAndCompactsItsLog) {
   EXPECT_EQ(storage_.compacted_, last);
   EXPECT_GT(storage_.pieces_.size(), 1u);
 
-  // Restart the node. It must reach the same state as before from the snapshot and the log entries
-  // after it.
+  // Restart the node from its snapshot and the remaining log entries. Its state must be the same as
+  // before.
   const uint64_t hash = node_->state().state_hash();
   storage_.recovered_.outcome = Recovered::Outcome::kWhole;
   storage_.recovered_.hard_state = node_->raft().hard_state();

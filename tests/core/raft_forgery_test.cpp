@@ -93,7 +93,7 @@ TEST_F(RaftForgery, NoFloodOfMessagesUsesUpTheTerms) {
 }
 
 TEST_F(RaftForgery, ANodeThatWasAwayForYearsCatchesUp) {
-  // The new logs below contradict node 3's log, so switch off the checks of the Raft invariants.
+  // This test forges the logs of two nodes, which would trip the usual safety checks. Disable them.
   three.expect_forgery();
   // Restart nodes 1 and 2 with a huge term, as if they had held elections for years while node 3
   // was away.

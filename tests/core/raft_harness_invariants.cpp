@@ -116,8 +116,8 @@ void RaftInvariants::check_log_matching(const Raft& raft) {
   for (LogIndex i = log.base_index() + 1; i <= log.last_index(); ++i) {
     const Entry& entry = log.at(i);
     const Known here{entry, log.term_at(i - 1)};
-    // Log Matching: entries with the same index and term must also have the same content and the
-    // same previous term.
+    // Check Raft's Log Matching property: remember the first entry that we see for each index and
+    // term, and compare all later ones with it.
     const Known& known = entries_.emplace(std::pair{i, entry.term}, here).first->second;
     if (!(known.entry == entry) || known.previous_term != here.previous_term) {
       fail(fmt::format("{}: entry {} of term {} differs from another node's", name(raft.id()),
@@ -149,8 +149,8 @@ void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
   // Followers learn about commits from the leader. So the first node to commit an entry must be the
   // leader, or have just stepped down.
   if (!raft.is_leader() && !seen.leader) fail(who + ": a follower commits what no leader has");
-  // A leader never commits an entry of an older term merely because a quorum stores it (§3.6.2 of
-  // the Raft thesis).
+  // A leader may advance its commit index only to an entry of its current term (Raft thesis,
+  // §3.6.2).
   if (log[commit - 1].term != (raft.is_leader() ? raft.term() : seen.hard_state.term)) {
     fail(fmt::format("{}: commits {} of an older term by counting", who, commit));
   }

@@ -60,8 +60,8 @@ class RaftInvariants {
     bool leader = false;
     std::vector<Entry> log;
   };
-  // A log entry that some node has stored, and the term of the entry before it. Used to check
-  // Raft's Log Matching property.
+  // What we remember about each log entry, so that we can compare it with the copies on other nodes
+  // (Raft's Log Matching property).
   struct Known {
     Entry entry;
     Term previous_term;

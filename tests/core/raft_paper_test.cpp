@@ -559,7 +559,8 @@ TEST_F(RaftPaper, ATransferDisregardsTheProtectionOfTheLeader) {
   EXPECT_EQ(three.leader(), 2u);
   EXPECT_EQ(three.term(2), 2u);
   EXPECT_EQ(three.noted(3, NoteKind::vote_granted), 1u);
-  // n2 must skip the usual pre-vote round, so that it is elected at once.
+  // An election normally begins with a pre-vote. A leadership transfer skips this step to save
+  // time. So node 3 has granted a real vote, but no pre-vote.
   EXPECT_EQ(three.noted(3, NoteKind::pre_vote_granted), 0u);
   EXPECT_TRUE(three.propose(2, "b"));
 }
@@ -764,8 +765,8 @@ TEST_F(RaftPaper, AReadDoesNotCountAnswersFromBeforeIt) {
   EXPECT_FALSE(three.read_ready(read).has_value());
 }
 
-// A leader confirms reads with numbered rounds of heartbeats. The numbers start again in every
-// term, so the answer to an old heartbeat can look current. Such an answer must not confirm a read.
+// Before it answers a read, a leader checks with a heartbeat that it still leads. Replies to
+// heartbeats from an earlier term must not count.
 TEST_F(RaftPaper, AReadIsNotConfirmedByAnswersToAnEarlierLeadership) {
   three.elect(1);
   three.read(1);
@@ -969,8 +970,8 @@ TEST_F(RaftPaper, ALeaderWithALeaseAnswersReadsAlone) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
-// During its lease, the old leader answers reads without asking the followers. These reads would
-// miss new writes, so a new leader must commit nothing until the lease has expired.
+// A new leader must not commit until the old leader's lease expires. Until then, the old leader
+// still answers reads, and would return stale data.
 TEST_F(RaftPaper, ANewLeaderCommitsNothingDuringTheLeaseOfTheOldOne) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);

@@ -99,8 +99,8 @@ struct Action {
 struct Actions {
   std::vector<Action> list;
   size_t chunk = 0;  // how many actions the last attempt removed; 0 at the start
-  // To find a minimal failing test case, smaller() repeatedly cuts actions out of the list. `at` is
-  // the position of the last cut, so that the search need not start over from the beginning.
+  // The index in `list` of the next action that we will try to remove, in order to simplify a
+  // failing test.
   size_t at = 0;
 };
 
@@ -278,7 +278,8 @@ class World {
     cluster_.step(to.value(), std::move(inputs));
   }
 
-  // Carries out an action that lets time pass. Returns false if `action` is of another kind.
+  // If `action` is one that advances the clock, performs it and returns true. Otherwise, returns
+  // false.
   bool move_time(const Action& action, NodeNumber node) {
     if (action.kind == Kind::kAdvanceShort) {
       cluster_.advance(node, Duration(static_cast<int64_t>(action.b % 150'000'000)));
@@ -339,8 +340,8 @@ class World {
     cluster_.change_members(leader, members);
   }
 
-  // Lets `node` campaign, and delivers its messages and the answers to them. Without this action,
-  // random deliveries would rarely complete an election.
+  // Runs a whole election with `node` as the candidate. Without this help, the random test would
+  // rarely get a leader.
   void campaign(NodeNumber node) {
     for (NodeNumber i = 1; i <= cluster_.node_count(); ++i) {
       if (i != node) cluster_.lapse(i);
@@ -441,8 +442,8 @@ TEST(RaftProperty, ALongListShrinksInFewRuns) {
   EXPECT_LT(runs, 100);
 }
 
-// Runs random actions with fixed seeds, so that a failure is easy to repeat. Unlike the rapidcheck
-// test above, it does not shorten a failing list of actions, and can therefore afford longer lists.
+// Runs long sequences of random actions, and checks the invariants after each action. The seeds are
+// fixed, so that a failure is easy to reproduce.
 TEST(RaftProperty, NoInvariantBreaksOverFixedSeeds) {
   constexpr uint64_t kActions = 600;
   Totals totals;

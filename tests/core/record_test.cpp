@@ -129,9 +129,8 @@ TEST(Bytes, WhatPassesDoesNotLieBesideWhatStays) {
   const void* passing = nullptr;
   size_t apart = 0;
   for (int i = 0; i < 1000; ++i) {
-    // Alternate between short-lived values and log entries, as a real node does. They must go into
-    // separate memory blocks, or the log entries would keep the memory of the short-lived values
-    // from being freed.
+    // Mix short-lived allocations with long-lived log entries, as a real node does. This must not
+    // fragment the memory.
     passing = Bytes::passing(std::string(200, 'x')).view().data();
     log.emplace_back(Bytes("an entry"));
     ASSERT_NE(passing, log.back().view().data());

@@ -81,8 +81,8 @@ TEST(Records, RefusesCommandsForRecordsThatHaveChanged) {
   EXPECT_EQ(execute(records, "merge hosts a@1 env=qa"), "version=3 count=1");
   EXPECT_EQ(execute(records, "delete hosts a@1"),
             "refused: the record 'a' was changed after version 1: it has version 3");
-  // Try to delete all records ("{}"), provided that none has changed since version 2 ("@2"). Record
-  // `a` has changed. So the command must be refused, and the data must stay the same.
+  // Remember the hash of the data, so that we can check that the next command, which is refused,
+  // deletes nothing.
   const uint64_t hash = records.hash();
   EXPECT_EQ(execute(records, "delete hosts {}@2"),
             "refused: the record 'a' was changed after version 2: it has version 3");

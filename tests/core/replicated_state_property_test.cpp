@@ -24,9 +24,9 @@ struct Step {
   uint64_t count_max = 0;  // for kOpen and kAddOnce
   uint64_t key = 0;        // only for kAddOnce
   uint64_t origin = 0;     // only for kAddOnce
-  // The arguments of a kAdd, kClose or kAddOnce command. Here, `request.session` counts back from
-  // the newest session instead of holding an id: 0 is the newest, 1 is the one before it, and so
-  // on.
+  // The arguments of the command. We generate commands before the test runs, so we cannot know any
+  // session ids. Instead, `request.session` = 0 means "the newest session", 1 means "the second
+  // newest", and so on.
   SessionIncrement request;
 };
 

@@ -295,8 +295,8 @@ TEST_F(ReplicatedStateTest, TheKeysOfOneAddressLeaveRoomForOthers) {
 // this, each address gets at most half of the space that is left.
 TEST_F(ReplicatedStateTest, AFewAddressesCannotFillTheTableOfKeys) {
   uint64_t last_key = 0;
-  // Sends increments with new idempotency keys from the client address `origin` until one is
-  // refused. Returns how many were accepted. The table has room for 16 keys.
+  // The table has room for 16 idempotency keys. This function plays a greedy client at address
+  // `origin`, which adds keys until it is refused. It returns the number of keys added.
   const auto fill = [&](uint64_t origin) {
     int count = 0;
     const auto add = [&] {

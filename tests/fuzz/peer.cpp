@@ -224,8 +224,8 @@ class PeerFuzz {
     return Bytes(data);
   }
 
-  // Returns a message with one piece of a snapshot. The data is valid, but the message may label it
-  // with a wrong snapshot id.
+  // Forges a message that carries one piece of a valid snapshot. The snapshot id in the message is
+  // sometimes wrong on purpose.
   SnapshotRequest snapshot_piece() {
     ReplicatedState state(std::make_unique<Counters>());
     const uint64_t last = 1 + forger_.choose(64);

@@ -66,8 +66,8 @@ void parse_split(std::string_view bytes) {
   CHECK(whole_seen == split_seen && whole_failed == split_failed);
 }
 
-// A fake node to which the Redis server passes its requests. It executes no commands: the fuzzer's
-// input decides the outcome and the value of each answer.
+// A fake node behind the Redis server. Instead of executing requests, it makes up answers from the
+// fuzzer's input (`bytes`).
 class FuzzOwner final : public RedisOwner {
  public:
   explicit FuzzOwner(std::string_view bytes) : bytes_(bytes) {}

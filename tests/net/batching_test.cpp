@@ -16,8 +16,8 @@ constexpr Time kStart = Time(std::chrono::hours(1));
 
 class BatchingTest : public testing::Test {
  protected:
-  // Simulates one iteration of the leader's event loop at the time `at`. For the other parameters,
-  // see the fields of Batching::Turn.
+  // Simulates one iteration ("turn") of the server's event loop. The parameters describe what
+  // happened in it, and are documented in Batching::Turn.
   void turn(Duration at, uint64_t last, uint64_t committed, bool heard = true, bool leads = true,
             size_t answered = 10) {
     batching_.on_turn({.began = kStart + at,
@@ -142,8 +142,8 @@ TEST_F(BatchingTest, WaitsForFewConnectionsOnly) {
 // for.
 TEST_F(BatchingTest, WaitsForNobodyWhenNobodyWasAnswered) {
   turn(microseconds(0), 200, 100);
-  // Commit entries that no client is waiting for. The leader has no reason to expect new requests,
-  // so it must not wait for any.
+  // Clients usually send a new request when they get an answer, so the leader waits briefly after a
+  // commit. But this commit answers 0 clients. So the leader must not wait.
   turn(microseconds(300), 200, 200, true, true, 0);
   EXPECT_FALSE(batching_.keeps());
 }
@@ -176,9 +176,8 @@ TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // Now all ten clients send their next request soon after each commit, so waiting for them gives
-  // larger batches. Within 64 batches, the leader must notice this, and wait after every commit
-  // again.
+  // Run 64 batches in which all 10 clients send a new request at once. That is enough for the
+  // leader to switch its batching delay back on.
   for (int i = 0; i < 64; ++i) batch(10, 10);
   EXPECT_TRUE(waited_);
   batch(10, 10);

@@ -32,8 +32,8 @@ TEST(LoopThreads, KeepsTheLoopOnOneThreadWhileNobodyIsAwayLong) {
   EXPECT_EQ(drivers.size(), 1U);
 }
 
-// The first thread blocks until the other thread has run the event loop three times. If the other
-// thread did not take over the loop, this test would never end.
+// If the thread that runs the event loop blocks, a second thread must take over. Otherwise, this
+// test hangs.
 TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
   constexpr milliseconds kPatience(5);
   LoopThreads threads(kPatience);
@@ -60,8 +60,8 @@ TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
         });
         EXPECT_FALSE(kept);
         back = true;
-        // Returning false normally ends the event loop. But while this thread was blocked, another
-        // thread started running the loop in its place, so this thread's return value is ignored.
+        // It does not matter what we return here, because another thread now runs the event loop
+        // and decides when to stop.
         return false;
       }
     } else {

@@ -212,9 +212,8 @@ TEST_F(NodeFileTest, ANodeThatWasLeftBehindIsRecognisedByItsDirectory) {
   ASSERT_EQ(again.load(directory_), "");
   EXPECT_TRUE(again.has_left(0x4711));
   EXPECT_FALSE(again.has_left(0x4712));
-  // The removed node and its replacement both have node id 3, so only the random ids of their data
-  // directories tell them apart. Accept the replacement (0x4712), and refuse the removed node
-  // (0x4711).
+  // Node 3 was removed, and a new node 3 was added. They differ only in the id of their data
+  // directory. The new node (0x4712) must be accepted, and the old one (0x4711) refused.
   EXPECT_TRUE(again.accepts(NodeId(3), 0x4712, /*peer_was_added=*/true));
   EXPECT_FALSE(again.accepts(NodeId(3), 0x4711, /*peer_was_added=*/false));
 }

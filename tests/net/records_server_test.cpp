@@ -1,6 +1,5 @@
-// Tests how HTTP requests are translated into commands and queries for Records, the state machine
-// that stores records with labels such as env=prod. tests/cluster/records_test.py tests the HTTP
-// server with real nodes.
+// Tests how the records server translates HTTP requests into commands and queries. For tests with
+// real nodes, see tests/cluster/records_test.py.
 #include "net/records/records_server.h"
 
 #include <fmt/format.h>

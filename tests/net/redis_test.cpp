@@ -99,8 +99,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
     server_->reply(now);
     server_->submit(now);
   }
-  // Takes the place of the node: executes and answers requests until the RedisServer stops sending
-  // new ones.
+  // Answers all requests from the Redis server, as a real node would, until none are left.
   void serve() {
     step();
     while (!requests_.empty()) serve_one();
@@ -321,9 +320,8 @@ TEST_F(RedisTest, ACommandThatCannotBeQueuedSpoilsTheTransaction) {
   EXPECT_EQ(ask("INCR a"), ":1\r\n");
 }
 
-// Tally refuses WATCH. But many clients send WATCH, MULTI and EXEC without waiting for the replies.
-// EXEC must then fail, too, or the transaction would run without the protection that the client
-// expects.
+// Tally does not support WATCH. So a transaction that follows a WATCH must fail, instead of running
+// without the protection that the client asked for.
 TEST_F(RedisTest, ATransactionAfterWatchIsNotExecuted) {
   const int fd = connect();
   say(fd, "WATCH a\r\nGET a\r\nMULTI\r\nINCR a\r\nEXEC\r\nGET a\r\n");

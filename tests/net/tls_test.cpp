@@ -23,8 +23,8 @@ namespace {
 
 using testing::HasSubstr;
 
-// The IP addresses from which the tests pretend to connect: that of an unknown program, and that of
-// another node of the cluster.
+// Two fake IP addresses for the tests: one of an unknown client, and one of another node in the
+// cluster.
 constexpr Origin kStranger(1);
 constexpr Origin kOtherNode(2);
 
@@ -36,7 +36,8 @@ struct End {
   }
   ~End() { close(fd); }
 
-  // Receives data once. Returns false if the stream has ended or has failed.
+  // Reads up to `bytes_max` bytes, without waiting. Returns false if the connection is closed or
+  // broken.
   bool receive(size_t bytes_max = SIZE_MAX) {
     std::string_view bytes;
     const ssize_t result = stream.receive(fd, bytes_max, bytes);
@@ -136,8 +137,8 @@ TEST(Tls, TheFirstByteDecidesWhetherTlsIsUsed) {
   EXPECT_TRUE(server.receive());
   EXPECT_FALSE(server.stream.has_tls());
   EXPECT_EQ(server.received, "PING");
-  // A connection that begins with the byte 0x16 uses TLS. This connection has already begun with
-  // "PING", so 0x16 is now ordinary data.
+  // The server detects TLS by the first byte of a connection, 0x16. Now we send this byte in the
+  // middle of a plain connection. The server must not switch to TLS.
   ASSERT_EQ(write(ends[0], "\x16", 1), 1);
   EXPECT_TRUE(server.receive());
   EXPECT_EQ(server.received, "PING\x16");
@@ -188,7 +189,8 @@ TEST(Tls, HandshakesWaitWhenTheyHaveTakenTheirTime) {
   EXPECT_TRUE(server.receive());
   EXPECT_FALSE(server.stream.has_tls());
   pollfd readable{.fd = server.fd, .events = POLLIN, .revents = 0};
-  // The socket must stay readable, so that the event loop comes back to the handshake later.
+  // The server has postponed the handshake, so it must not have read the client's message yet.
+  // poll() confirms that the message is still waiting.
   EXPECT_EQ(poll(&readable, 1, 0), 1);
   complete_handshake(client, server);
   EXPECT_FALSE(client.stream.is_shaking_hands()) << client.error << server.error;

@@ -150,8 +150,8 @@ class TestNode final {
   std::string last_event_;
 };
 
-// Connects to node 1, sends messages, and stores the answers for the test. It poses as the node
-// `claimed_node`, or as a client if this is 0.
+// A fake node or client that connects to node 1, sends messages, and records the answers.
+// `claimed_node` is its node id, or 0 for a client.
 class Visitor final : private ConnectionOwner {
  public:
   Visitor(Loop& loop, const std::string& certificate, uint64_t claimed_node)
@@ -175,16 +175,15 @@ class Visitor final : private ConnectionOwner {
   // Adds a message that this fake peer or client will send once it has connected. Returns the
   // message, for the test to fill in.
   net::NetMessage& add_message() { return messages_.emplace_back(); }
-  // Queues a message that tells the node under test: "the group consists of `members`". `index` is
-  // the index of the log entry that contains this list.
+  // Queues a message that says: "As of log index `index`, the group consists of `members`."
   void report(uint64_t index, const std::vector<Member>& members) {
     net::LogProgress& progress = *add_message().mutable_log_progress();
     progress.set_members_index(index);
     for (const Member& member : members) *progress.add_members() = to_message(member);
   }
 
-  // Makes this fake node send an additional handshake for `group`, as a node that hosts several
-  // Raft groups would do.
+  // Queues one more Hello message, for `group`. A node that belongs to several Raft groups sends
+  // one Hello for each.
   net::Hello& add_hello(const std::string& group) {
     messages_[0].set_group_id(name_id("counter"));
     messages_[1].set_group_id(name_id("counter"));
@@ -218,8 +217,7 @@ class Visitor final : private ConnectionOwner {
   Connection connection_;
 };
 
-// Node 3 after an attacker has taken over its computer. It listens for connections from other
-// nodes, and answers each handshake with `reply`.
+// A malicious node 3. It accepts connections, and answers every handshake with the forged `reply`.
 class TakenOverNode final : private ConnectionOwner {
  public:
   TakenOverNode(Loop& loop, net::HelloReply reply)
@@ -296,8 +294,8 @@ TEST_F(TransportTest, NodesWithCertificatesReachEachOther) {
   const Origin stranger(1);
   one.credentials().spend_handshake_time(stranger, std::chrono::seconds(1));
   EXPECT_FALSE(one.credentials().has_handshake_time(stranger));
-  // Strangers have used up their time for TLS handshakes. Node 2, at 127.0.0.1, must still get
-  // handshake time, or an attacker could keep it from reconnecting by starting many handshakes.
+  // An attacker has just flooded node 1 with TLS handshakes. This must not lock out the other
+  // nodes. So check that node 1 would still accept a handshake from node 2's address, 127.0.0.1.
   EXPECT_TRUE(one.credentials().has_handshake_time(Origin(INADDR_LOOPBACK)));
 }
 
@@ -415,7 +413,8 @@ TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   EXPECT_EQ(one.transport().known_batch(), 70u);
 }
 
-// Sets the fields that HelloReply and LogProgress have in common to random values.
+// Fills `message` with a random, bogus list of group members. Works for both HelloReply and
+// LogProgress messages.
 template <class NetMessage>
 void lie_about_members(uint64_t seed, NetMessage& message) {
   uint64_t count = 0;

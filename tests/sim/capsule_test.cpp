@@ -161,8 +161,8 @@ TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
   EXPECT_EQ(replay(parted_at(whole, first_fault - 1), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault + 1), result), ReplayOutcome::kGone);
-  // Older files store a hash only for every 64th event, so they show only roughly where a replay
-  // begins to differ. If in doubt, the simulator must not claim that the bug is gone.
+  // Make this an old-format recording, which is too coarse to show exactly where a replay differs.
+  // The simulator must then distrust the replay.
   Capsule old = parted_at(whole, first_fault + 1);
   old.clear_marks();
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);

@@ -99,8 +99,8 @@ class ForeignSystem : public testing::Test {
     EXPECT_EQ(parse_scenario(text, "test", scenario), "");
     return make_run_spec(scenario, 1, {"duration_ms=2000"}, spec_);
   }
-  // Runs the scenario `text`, and returns the verdict, such as "ok". If the run violates a rule,
-  // returns the text that describes this violation instead.
+  // Runs the scenario `text` and returns the result as a string: for example "ok", or a violation
+  // such as "the healed nodes do not serve".
   std::string verdict(const Puppet::Act& act, const std::string& text = "") {
     EXPECT_EQ(prepare(act, text), "");
     result_ = run(spec_);

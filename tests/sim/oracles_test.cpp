@@ -59,8 +59,8 @@ class Actor {
     host_->on_deliver({{endpoint_of(NodeId(from)), endpoint_of(host_->id()), std::move(message)}});
     return *this;
   }
-  // Lets this node receive an append request from `leader`. The first element of `entries` must
-  // have the log index 1.
+  // Delivers an AppendRequest from `leader` with `entries` to this node. The entries must start at
+  // log index 1.
   Actor& takes(uint64_t leader, uint64_t term, std::vector<Entry> entries, uint64_t commit = 0) {
     AppendRequest append;
     append.term = Term(term);
@@ -133,8 +133,8 @@ class Actor {
     EXPECT_TRUE(raft().votes_lost());
     return *this;
   }
-  // This node has lost its data, and waits for a leader to send the log again. This function plays
-  // that leader (node 2, term 1), and sends a log with one entry. Then it restarts the node.
+  // Repairs this node's lost log, by pretending that the leader (node 2) sends it again. Then
+  // restarts the node.
   Actor& is_repaired_and_restarts() {
     AppendRequest append;
     append.term = Term(1);
@@ -171,8 +171,7 @@ class Actor {
     while (queue_.now() < end) next_event();
     return *this;
   }
-  // Pretends that a client asks the node for a read index. This is the index up to which the log
-  // must be applied before a read may be answered.
+  // Pretends that a client starts a read on this node.
   Actor& reads() {
     host_->on_deliver(
         {{kFirstClient, endpoint_of(host_->id()), ClientRequest{.operation = ReadIndexRequest{}}}});
@@ -199,8 +198,7 @@ class Actor {
   const Params params_;
   EventQueue queue_;
   SimNetwork network_;
-  // Exists only because the constructor of TallyHost requires a TallyOracles object. The object
-  // under test is a different one, OraclesTest::judge_.
+  // Not used by the tests. We need it only because TallyHost's constructor takes one.
   TallyOracles unused_oracles_{calm_params()};
   const std::unique_ptr<Workload> workload_ = make_workload(1, params_);
   const HostEnv env_{1, params_, queue_, network_, *workload_};
@@ -228,8 +226,7 @@ class OraclesTest : public ::testing::Test {
     judge_.on_receive(actor.host(), {endpoint_of(NodeId(from)), endpoint_of(actor.host().id()),
                                      std::move(message)});
   }
-  // Delivers a heartbeat from `leader` to `actor`, and tells the simulator's checks about the
-  // heartbeat and about its effect on the node.
+  // Makes `actor` receive a heartbeat from `leader`, and lets the simulator check what happens.
   void hears(Actor& actor, uint64_t leader, uint64_t term) {
     AppendRequest heartbeat;
     heartbeat.term = Term(term);
@@ -242,8 +239,7 @@ class OraclesTest : public ::testing::Test {
     send(Actor(static_cast<uint32_t>(voter)), candidate,
          VoteReply{.term = Term(term), .pre_vote = true, .granted = true});
   }
-  // Pretends that `node` correctly begins an election for `term`: it first gets the pre-vote of
-  // another node, and then asks for votes.
+  // Pretends that `node` wins a pre-vote and then starts an election for `term`.
   void campaign(uint64_t node, uint64_t term) {
     grants_pre_vote(node == 1 ? 2 : 1, node, term);
     VoteRequest request;
@@ -411,8 +407,8 @@ TEST_F(OraclesTest, ANodeWithoutAVoteBeginsAnElection) {
   expect_fires("members", "a node without a vote begins an election");
 }
 
-// Node 3 loses its disk, and a new node with the same id takes its place. The new node then
-// receives a log entry that makes it a voter, so it may begin an election.
+// A replacement node that was properly added as a voter may start an election. The simulator must
+// not report this as a bug.
 TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   Actor replaced(3);
   step(replaced.is_replaced());
@@ -420,8 +416,8 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
   expect_silent();
 }
 
-// The simulator must report a bug if the replacement for a lost node begins an election before it
-// has been added as a voter.
+// Checks that the simulator catches this bug: a replacement node starts an election, although it is
+// not a voter yet.
 TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
   // Only voters may begin an election. Node 3 is replaced by a new machine, and we never tell the
   // simulator that this machine may vote. So its election must be reported as a bug.
@@ -699,9 +695,8 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
   expect_silent();
 }
 
-// A node loses its disk, and so forgets its vote. To avoid voting twice, it refuses all vote
-// requests in the current term. This is safe, so the simulator must not report a bug when the node
-// restarts.
+// Checks that the simulator raises no false alarm when a node has forgotten its vote because its
+// disk was wiped, and later restarts.
 TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);
@@ -808,8 +803,8 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   VoteRequest request;
   request.term = Term(2);
   request.pre_vote = true;
-  // Fake a pre-vote by node 1 at 201 ms. The simulator saw node 1 get a heartbeat at 150 ms, so it
-  // must report that the pre-vote came too soon.
+  // Simulate a bug: node 1 overlooks its leader's latest heartbeat, so it thinks that the leader is
+  // dead and grants the pre-vote.
   step(Actor(1).hears(2, 1, 0, 0, 0).waits(201).receive(3, request));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -920,8 +915,7 @@ TEST_F(OraclesTest, AnElectionForATransferThatNobodyAskedFor) {
 TEST_F(OraclesTest, ALeaderThatStepsDownForNoReason) {
   step(Actor(1).leads(3));
   expect_silent();
-  // The simulator has just seen node 1 as the leader. Now show it node 1 as a candidate, as if the
-  // leader had stepped down for no reason.
+  // Simulate a bug: node 1 gives up its leadership for no reason and starts a new election.
   step(Actor(1).campaigns(3));
   expect_fires("leadership", "a leader steps down although a quorum answers it");
 }
@@ -982,7 +976,7 @@ TEST_F(OraclesTest, ALeaderTakesAWriteAlthoughTheDisksOfAQuorumAreFull) {
   expect_fires("leadership", "a leader takes writes that no quorum has room for");
 }
 
-// ---- tests that the simulator reports log timestamps that advance too fast or too slowly
+// ---- Tests for wrong timestamps in log entries
 
 TEST_F(OraclesTest, LogTimeRunsAhead) {
   step(Actor(1).takes(2, 1, {entry(1, 1, 0)}));

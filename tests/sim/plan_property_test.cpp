@@ -180,7 +180,8 @@ Params any_params() {
   if (takes()) *params.mutable_clock() = drawn.clock();
   if (takes()) params.set_steady_ms(*rc::gen::element<int64_t>(1, 10, 500));
   if (takes()) params.set_spares(1);
-  // Operations from any_operation() use the clients 1 to 3, so at least three clients must exist.
+  // This test generates operations for three different clients. The random workload might have
+  // fewer clients than that. So raise the number to at least three.
   if (params.has_workload()) {
     params.mutable_workload()->set_clients(std::max<int64_t>(3, params.workload().clients()));
   }

@@ -155,8 +155,8 @@ TEST(Scenarios, IncrementsAreRefusedByBoundsAndBy64Bits) {
   }
 }
 
-// Some scenarios are written to demonstrate a violation. When it occurs as expected, the verdict is
-// "ok", but the result must still describe the violation.
+// If a scenario expects a violation and gets it, the run passes. The result must still say what the
+// violation was.
 TEST(Scenarios, AnExpectedViolationIsDescribed) {
   const Scenario scenario = load("lease-with-wrong-clocks");
   const RunResult result = run_as_told(scenario, static_cast<uint64_t>(scenario.seed()));
@@ -506,9 +506,8 @@ TEST(ScenarioText, AFaultsMistakeIsToldAtItsField) {
             "f:3:44: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 }\nby_ms: 3 }"), "f:4:1: ");
   EXPECT_EQ(place(start + "target { node: 1 } trigger { at_ms: 5 } times: 3 }"), "f:3:41: ");
-  // An error message normally gives the line and column of the bad field. A missing field has no
-  // position, so the message must give that of the enclosing block, such as the empty `appended {
-  // }`.
+  // If a required field is missing, the error must give the line and column of the block that
+  // should contain it.
   EXPECT_EQ(place(start + "target { node: 1 } trigger { when { appended { } } } }"), "f:3:37: ");
   EXPECT_EQ(place(start + "target { node: 1 } }"), "f:2:1: ");
 }
@@ -530,8 +529,8 @@ TEST(ScenarioText, KnowsEveryClauseOfEveryOracle) {
     // the names of all rules by searching its source code for these calls.
     const std::regex call("violate\\(\\s*\"([^\"]*)\",");
     for (std::sregex_iterator one(source.begin(), source.end(), call), end; one != end; ++one) {
-      // Extract the second argument of this violate() call, which is the name of a rule. It starts
-      // right after the regex match, and ends before the next "fmt::" or semicolon.
+      // We have matched the start of a violate() call. Now get the source text that follows,
+      // because it contains the name of the violated rule.
       const auto rest = one->suffix().first;
       std::string arguments(rest, std::min(source.end(), rest + 300));
       arguments = arguments.substr(0, std::min(arguments.find("fmt::"), arguments.find(';')));
@@ -679,9 +678,8 @@ TEST(SpelledOut, RepeatsTheRunWithoutDrawingIt) {
 
 // ---- recording a run's network faults and client operations, and replaying them
 
-// Turns a random run into a scripted one. For example, where `drawn` says "lose 1% of the
-// messages", the result says "lose messages 17 and 230". The same goes for other network errors and
-// for client operations. To learn these details, this function simulates `drawn` once.
+// Converts a random simulation into a script, by running it once and recording its network errors
+// and client operations.
 RunSpec recorded(const RunSpec& drawn) {
   RunSpec asking = drawn;
   asking.record = true;

@@ -105,8 +105,8 @@ class PosixWorld final : public World {
   std::unique_ptr<PosixDisk> disk_;
 };
 
-// A test environment with a real disk that is set up as in the server: short syncs run on the event
-// loop's thread, and not on a worker thread.
+// A test environment with a real disk. It performs short disk syncs on the main event loop instead
+// of a worker thread, just as the server does.
 class HeldWorld final : public World {
  public:
   HeldWorld() {
@@ -119,8 +119,8 @@ class HeldWorld final : public World {
   }
   Disk& disk() override { return *disk_; }
   void run() override {
-    // A second thread takes over the event loop if a sync blocks it for longer than this time.
-    // These tests do not want a takeover, so the time is generous.
+    // LoopThreads switches to a backup thread if the event loop is stuck for this long. 10 seconds
+    // is long enough to prevent that in these tests.
     LoopThreads threads(std::chrono::seconds(10));
     threads.run([&] {
       if (disk_->has_held_sync()) {
@@ -375,8 +375,8 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   ASSERT_EQ(finish(), DiskStatus::kOk);
   EXPECT_EQ(write(200'000), DiskStatus::kOk);
   writeback_error = EIO;
-  // The disk now fails with EIO. A large write must report this at once. A small write still
-  // succeeds, because it only goes to memory.
+  // We have just made the device fail. A large write is flushed immediately, so it must return the
+  // error. A small write stays in the cache until the next sync, so it succeeds.
   EXPECT_EQ(write(200'000), DiskStatus::kIoError);
   EXPECT_EQ(write(100), DiskStatus::kOk) << "is left to the sync";
   writeback_error = ENOSPC;
@@ -501,7 +501,8 @@ TEST(RealClock, NeverGoesBackAndWakesInTime) {
   EXPECT_FALSE(loop.turn(begin));  // the deadline has passed, so this returns at once
 }
 
-// ---- the real network, between two nodes on this computer
+// ---- The following tests use the real network, not the simulated one. They connect two nodes on
+// this computer.
 
 class Owner final : public TransportOwner {
  public:

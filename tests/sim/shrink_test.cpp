@@ -71,8 +71,8 @@ RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
   const auto serves = [&](const std::vector<int>& items) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
-    // The result deliberately depends on the list's length. So an item that cannot be removed now
-    // may be removable once the list is shorter.
+    // A list reproduces the bug if it contains all of `wanted`. For a list of even length, half of
+    // `wanted` is enough. We add this quirk to check that reduce_list() copes with erratic bugs.
     return found == wanted.size() || (found * 2 >= wanted.size() && items.size() % 2 == 0);
   };
   std::vector<int> items = numbers(256);
@@ -149,7 +149,7 @@ TEST(Times, ScaleTogether) {
   EXPECT_EQ(spec.params.duration_ms(), 1000);
 }
 
-// ---- shrink(), which simplifies a failing run. A fake simulator decides which runs fail.
+// ---- Helpers and tests for shrink(), which makes a failing simulation as small as possible
 
 SeedReport report(const std::string& verdict, const std::string& clause) {
   SeedReport report;
@@ -161,10 +161,8 @@ SeedReport report(const std::string& verdict, const std::string& clause) {
   return report;
 }
 
-// A fake simulator for these tests. It reports a failure if the run `spec` has all three of these:
-// - a crash of node 1;
-// - the loss of message 77, or random message loss switched on;
-// - an increment by 42, or randomly generated operations.
+// A fake simulator with a made-up bug. The bug needs three things: a crash of node 1, a certain
+// lost message, and a certain client operation.
 SeedReport pretend(const RunSpec& spec) {
   const bool crash = std::any_of(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
     return fault.kind() == CRASH && fault.target(0).node() == 1;
@@ -249,8 +247,8 @@ TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
             std::string::npos);
 }
 
-// A fake simulator whose made-up bug needs no client operations. A run fails if node 1 crashes and
-// message 77 is lost.
+// A fake simulator that reports a bug whenever node 1 crashes and message 77 is lost, no matter
+// what the clients do.
 SeedReport pretend_without_operations(const RunSpec& spec) {
   RunSpec any = spec;
   any.operations.clear();
@@ -349,11 +347,11 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_FALSE(durations_ms.empty());
   EXPECT_EQ(durations_ms.front(), spec.params.duration_ms());
   durations_ms.erase(durations_ms.begin());
-  // shrink() may reset the election timeout to its default. A run of 15 election timeouts then
-  // lasts `calm_ms` instead of `short_ms`, so the test must allow both lengths.
+  // How long a short run lasts with the default settings: 15 election timeouts. We need this
+  // because shrink() may reset the settings.
   const int64_t calm_ms = 15 * calm_params().raft().election_timeout_ms();
-  // shrink() tries short runs first, and one of them already fails. So it must not have tried any
-  // longer run.
+  // Long runs are slow, so shrink() must avoid them when a short run is enough to reproduce the
+  // bug.
   for (const int64_t duration_ms : durations_ms) {
     EXPECT_LE(duration_ms, std::max(short_ms, calm_ms));
   }
@@ -369,8 +367,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   // "h2@21" means "the record h2, if it has version 21". This is the right version, because the
   // 21st request wrote h2.
   add("delete hosts h2@21");
-  // We replace the simulator with a fake. The fake reports a bug if a run writes the record h2 and
-  // finally deletes it. The delete counts only if its version number is not too high.
+  // Use a fake simulator in which a run fails only if it writes the record h2 and ends by deleting
+  // it.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;
@@ -383,8 +381,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   };
   const ShrinkResult result = shrink(spec_of(text), "", hooks);
   ASSERT_EQ(result.spec.operations.size(), 2u);
-  // "@21" meant "as written by request 21". shrink() has removed 20 requests, so request 21 is now
-  // request 1. The delete must therefore say "@1".
+  // "@21" pointed to the 21st request. After shrinking, that request is the first, so the number
+  // must now be 1.
   EXPECT_EQ(result.spec.operations[1].request(), "delete hosts h2@1");
 }
 
@@ -418,9 +416,9 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
     text += fmt::format("operation {{ client: {} at_us: {} counter: 'a' add: 1 }} ", i % 20,
                         i * 49'000);
   }
-  // In this fake simulator, only two kinds of run fail: the original one, and any run in which
-  // client 0 has at least eight operations and messages are delayed at random. shrink() must find a
-  // run of the second kind.
+  // The original run has 100 operations from 20 clients. We fake a bug that also appears with just
+  // eight operations from one client, if messages are delayed at random. shrink() must find this
+  // much smaller run.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const auto is_first = [](const ClientOperation& each) { return each.client() == 0; };
@@ -432,9 +430,8 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
   EXPECT_EQ(shrink(spec_of(text), "", hooks).spec.operations.size(), 8u);
 }
 
-// shrink() replaces randomly generated client operations with a fixed list. The new run is not
-// exactly the same, so it may miss the bug by chance. shrink() must then try again with other
-// seeds.
+// A replay of recorded client operations does not always reproduce a bug. This test checks that
+// shrink() tries several seeds before it gives up.
 TEST(Shrink, TriesAgainToListRandomOperations) {
   // Even with a fixed list of operations, the seed still decides the timing of a run. We pretend
   // that only seed 3 gives the timing that triggers the bug. So shrink() has to try several seeds.

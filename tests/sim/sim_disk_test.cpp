@@ -261,7 +261,8 @@ TEST_F(SimDiskTest, NothingHappensAfterACrash) {
   EXPECT_TRUE(next.done.empty());
 }
 
-// To simulate a crash, the disk can be frozen just before or just after a write or a sync.
+// The simulated disk must stop exactly at the chosen crash point: just before or just after a write
+// or a sync.
 TEST_F(SimDiskTest, FreezesExactlyAtThePoint) {
   const auto freeze_at = [](uint64_t point) {
     DiskWorld each(3);

@@ -30,8 +30,8 @@ struct Arrival {
   friend bool operator==(const Arrival&, const Arrival&) = default;
 };
 
-// A simulated network with three nodes and one client. The nodes send only append requests, and
-// each request has its own term, so that tests can identify it.
+// A simulated network with three nodes and one client. Tests tell the messages apart by giving each
+// one a different term.
 class Net {
  public:
   explicit Net(const std::function<void(Params::Network&)>& set = {}, uint64_t seed = 1,
@@ -385,7 +385,7 @@ TEST(SimNetworkTest, TheCodecChangesNoLatency) {
   EXPECT_EQ(plain.arrivals(), coded.arrivals());
 }
 
-// ---- the random fate of a message must not depend on what happens to other messages
+// ---- Tests that losing or adding one message does not change what happens to the others
 
 void noisy(Params::Network& params) {
   params.set_loss_ppm(200'000);
@@ -416,9 +416,7 @@ TEST(SimNetworkTest, LinksDrawForThemselves) {
   EXPECT_NE(net.arrivals(1, 2), net.arrivals(2, 1));
 }
 
-// A message's random delay depends on how many messages were sent on its link before it. Lost
-// messages must count too, however they were lost. Otherwise, losing one message would change the
-// delays of all later ones.
+// Dropping a message must not change the random delays of later messages on the same link.
 TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
   Net whole(noisy);
   Net cut(noisy);

@@ -109,9 +109,8 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   EXPECT_EQ(text.find("fault 1: "), std::string::npos) << text;
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
-  // explain_text() prints the last N lines, plus any important earlier lines. Here, the only
-  // earlier line is important, so everything is printed. The output must not claim that lines were
-  // left out.
+  // The note "... N lines in between" must appear only if lines were really omitted. Test a
+  // borderline case in which none are.
   const size_t line_count = outline_of(result, world.story(), 0).lines.size();
   const std::string nearly_all = explain_text(spec, result, world.story(), line_count - 1);
   EXPECT_EQ(nearly_all.find("lines in between"), std::string::npos) << nearly_all;

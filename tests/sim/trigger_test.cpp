@@ -1,5 +1,5 @@
-// Tests how scenarios describe faults: when a fault begins, which nodes it affects, and which
-// messages it affects. The tests find out from the trace what has happened in a run.
+// Tests that a simulated fault begins at the right time and hits the right nodes and messages. The
+// tests check this by reading the run's trace.
 #include <gtest/gtest.h>
 
 #include <cstdio>

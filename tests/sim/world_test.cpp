@@ -220,9 +220,8 @@ TEST(Determinism, AFaultThatFindsNothingToDoChangesNoMessage) {
   // link.
   const RunResult idle = run(small("fault { kind: RING trigger { at_ms: 700 } duration_ms: 9 }"));
   EXPECT_EQ(idle.faults_idle, 1u);
-  // The fault had no effect, so both runs must behave the same. Their digests still differ, because
-  // a digest includes the fault itself. So compare how many operations succeeded, and what the
-  // nodes reported.
+  // `plain` ran without a fault, and `idle` ran with a fault that has no effect. So the clients and
+  // the nodes must have seen the same things in both runs.
   EXPECT_EQ(plain.ops.ok, idle.ops.ok);
   EXPECT_EQ(plain.notes, idle.notes);
 }
@@ -254,8 +253,7 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
 
 // Making a run longer must add faults at its end, without changing the earlier ones.
 TEST(Plan, AFaultIsDrawnByItsOwnNumber) {
-  // Settings shared by a short and a long run. They are chosen so that the length of a run does not
-  // affect its early faults.
+  // With these settings, a 20-second run should begin with the same faults as a 10-second run.
   const std::vector<std::string> open_end = {"faults.interval_ms=300", "faults.calm_end_ms=0",
                                              "faults.length_ms_max=10", "faults.aimed_percent=0"};
   std::vector<std::string> longer = open_end;
@@ -409,8 +407,8 @@ TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
               period_ms: 1000 }
       fault { trigger { at_ms: 1000 } duration_ms: 10 kind: OLD_COPY target { role: LEADER } })",
                                      /*seed=*/4));
-  // The node cannot recover without the lost voter, so waiting forever is correct. The simulator
-  // once reported this as a violation (seed 273075427).
+  // Node 3 is stuck, but through no fault of its own: it needs an answer from a dead node. The
+  // simulator once wrongly reported a violation here (seed 273075427).
   EXPECT_FALSE(result.violation) << why(result);
   EXPECT_FALSE(result.liveness_excused);
 }
@@ -569,9 +567,8 @@ TEST(Faults, AFailedSyncStopsTheNodeAtOnceAndOnce) {
   }
 }
 
-// A node stops when a disk sync fails, and the simulator restarts it when the fault ends. But a
-// slow sync may return its error after the fault has ended. The simulator must restart the node in
-// that case too.
+// The simulator must restart a node that stops because of a disk error, even if the error arrives
+// late, after the simulated fault has ended.
 TEST(Faults, ANodeThatStopsAfterItsFaultHasEndedStartsAgain) {
   // The fault that makes a sync fail lasts 29 ms, but each sync takes 30 ms. So the node sees the
   // error, and stops, only after the fault has ended.
@@ -677,7 +674,8 @@ TEST(Damage, AWipedNodeIsRepaired) {
   EXPECT_EQ(seen(result, NoteKind::repair_complete), 1u);
 }
 
-// n3 votes twice in term 2. This is safe, because no other node has heard of the first vote.
+// Node 3 votes for itself, but loses its disk before any other node hears of this vote. Later, it
+// votes for node 2 in the same term. This is safe, because the first vote can never be counted.
 TEST(Damage, ACandidateThatLosesItsDiskBeforeAnybodyHearsOfItMayVoteAgain) {
   const std::string sent = "when { note { name: 'transfer_sent' } }";
   RunResult result;
@@ -969,10 +967,9 @@ TEST(LocalReads, TheirLatencyDoesNotDependOnTheHeartbeat) {
   }
 }
 
-// A leader may hand its leadership over only to a node that has all of its entries. An entry also
-// counts if the node has it only in a snapshot.
+// Checks that a node can take over as leader right after it has caught up by installing a snapshot.
 TEST(Transfer, MayFollowRightAfterASnapshot) {
-  // n4 misses an entry, receives a snapshot that covers it, and is then asked to take over.
+  // Node 4 falls behind, catches up through a snapshot, and is then asked to become the leader.
   const RunResult result = run(small(R"(
       params { nodes: 4 steady_ms: 1 raft { snapshot_bytes: 30 kept_log_bytes: 0 }
                workload { clients: 1 } }

@@ -16,8 +16,8 @@ namespace {
 
 // Runs the scenario once. `crash` is an additional fault in the text format of scenarios, or empty.
 RunResult life(const std::string& crash) {
-  // Node 1 does everything that writes to a disk: it fills small log segments, takes snapshots,
-  // repairs its damaged log, and installs a snapshot from the leader.
+  // The scenario makes node 1 perform every kind of disk write, so that the tests can crash it
+  // during each one.
   Scenario scenario;
   EXPECT_EQ(parse_scenario(R"(
 params {

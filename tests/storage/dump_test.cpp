@@ -222,8 +222,8 @@ TEST(Dump, MarksWhatIsOfAnotherOwner) {
   EXPECT_EQ(wrong, 1u) << "said once for each file";
   EXPECT_NE(moved.find("of another data directory than the files before"), std::string::npos);
 
-  // The id of the data directory is stored in the file's header, and again in each batch of log
-  // entries. So dump_file() must print the id even if the header is damaged.
+  // A log file stores the id of its data directory in several places. We flip a bit in the first
+  // place, the file header. dump_file() must still find and print the id.
   std::string broken = segment();
   broken[8] ^= 1;
   const std::string batches = dump_file("wal-0000000000000001", broken, owner, wrong);

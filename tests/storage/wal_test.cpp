@@ -383,7 +383,7 @@ class CrashRun {
   // Returns true if `found` is a correct result of recovery. It must contain all acknowledged
   // writes.
   bool allowed(const State& found) const {
-    // The write that the crash interrupted may be missing altogether.
+    // Only acknowledged writes have to survive a crash, so the unfinished last write may be lost.
     if (found == acknowledged) return true;
     if (!in_flight) return false;
     uint64_t bytes = kBatchRecordBytes + kHardStateRecordBytes;
@@ -444,8 +444,8 @@ TEST(WalCrash, EveryDiskPoint) {
   EXPECT_GT(kept, runs / 20);
 }
 
-// The log fills its next segment file with zeros in advance. It does so gradually, because writing
-// them all at once would delay the next sync.
+// Checks that the log preallocates its next file a little at a time, so that appends are not
+// delayed by one large write.
 TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   constexpr uint64_t kSegmentBytes = 64 << 10;
   constexpr uint64_t kChunkBytes = kSegmentBytes / 4;
@@ -652,8 +652,8 @@ TEST(WalRepair, AForgottenVoteStaysForgottenIfTheNewLogIsDamaged) {
   ASSERT_EQ(forgotten.voted_for, kForgottenVote);
   for (uint64_t i = 1; i <= 5; ++i) ASSERT_TRUE(node.write({entry(i, 1, "fetched")}));
   EXPECT_TRUE(has_lost_votes(node.restart()));
-  // The node has lost its first log, so it no longer knows whom it voted for. Now flip a bit in its
-  // new log. This second damage must not hide the fact that the vote is lost.
+  // An earlier disk failure has erased the node's vote. Now simulate a second failure by flipping a
+  // bit in the log. Recovery must still warn that the vote is lost, or the node might vote twice.
   node.world.flip(segment_name(1), 400, 1);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.message.find("damaged earlier"), std::string::npos) << recovered.message;
@@ -1088,9 +1088,8 @@ std::string snapshot_of_format(uint64_t format) {
   return bytes + "what only the other release can read";
 }
 
-// A snapshot in an unknown format must make the node refuse to start. If it were treated as damage,
-// the node would begin a repair and delete the snapshot, although another release could still read
-// it.
+// After a downgrade, a node may find a snapshot in a format that is too new. It must refuse to
+// start, rather than delete the snapshot as corrupt.
 TEST(WalRefusal, ASnapshotOfAnotherFormat) {
   constexpr uint64_t kFormat = kSnapshotFormatVersion + 8;
   const std::string name = snapshot_name(LogIndex(50));
@@ -1433,8 +1432,8 @@ TEST(WalFailure, AnyFailedCallStopsTheLog) {
   }
 }
 
-// Snapshots and the next segment file are synced in the background. If such a sync fails, the log
-// must report the error at once, even though no write of entries is waiting for it.
+// Any failed disk sync must stop the log at once, even a background sync of a snapshot or of the
+// next log file.
 TEST(WalFailure, AFailedSyncInTheBackgroundStopsTheLog) {
   Node spare(1);
   spare.start();

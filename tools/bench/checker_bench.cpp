@@ -203,7 +203,8 @@ History make_history(const Family& family, size_t op_count, uint64_t seed) {
     }
     const bool admitted = !op.upper || value + op.delta <= *op.upper;
     if (op.status == Operation::Status::kUnknown) {
-      // About half of the increments with an unknown outcome are applied nevertheless.
+      // The client got no answer for this increment. In a real system, it may or may not have been
+      // applied. So apply it with a probability of 50%.
       if (admitted && random.below(2) == 0) value += op.delta;
       continue;
     }
@@ -402,8 +403,8 @@ void print_table(const BenchOptions& options, bool broken) {
   fmt::print("\n");
 }
 
-// Shows how the checker's running time grows with the length of the history. Avoids the hard kinds
-// of history, on which the checker would often give up.
+// Prints a table of how long the checker takes for 10,000, 100,000 and 1,000,000 operations. Uses
+// only inputs that are easy enough for the checker to finish.
 void print_growth(const BenchOptions& options) {
   const size_t op_counts[] = {10'000, 100'000, 1'000'000};
   fmt::print("| deltas | clients | unknown |");

@@ -158,9 +158,9 @@ class Bench {
     for (uint64_t i = 0; i < kNames; ++i) increment(i);
   }
 
-  // Applies increments for at least `turn_ns` nanoseconds, and returns the longest pause between
-  // two of them. step(has_time_left) must do some background work, and return true when that work
-  // is complete.
+  // This function increments counters in a loop, and regularly calls `step` to do background work,
+  // such as writing a snapshot. It returns the longest stall of the loop. It stops once `turn_ns`
+  // nanoseconds have passed and `step` returns true.
   template <class Step>
   Gaps turn(int64_t turn_ns, Step step) {
     Gaps gaps;
@@ -170,8 +170,8 @@ class Bench {
     const int64_t end = begin + turn_ns;
     int64_t wall_before = begin;
     int64_t cpu_before = clock_ns(CLOCK_THREAD_CPUTIME_ID);
-    // The measurement lasts at least until `end`. It runs longer if step() returns false, which
-    // means that a snapshot is still being written.
+    // Loop until the time is up, but don't stop in the middle of a snapshot. `content` is false
+    // while a snapshot is unfinished.
     for (bool content = true; wall_before < end || !content; content = step(wall_before < end)) {
       for (int i = 0; i < kStepApplies; ++i) {
         increment(draw(7, index_) % kNames);
@@ -228,8 +228,8 @@ class Snapshots {
   Snapshots(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
       : state_(state), file_(file), piece_bytes_(piece_bytes) {}
 
-  // Writes a little more snapshot data. Starts new snapshots only while `time` ("time remains") is
-  // true. Returns true when there is nothing left to do.
+  // Does a small amount of snapshot work, and returns true if none is left. `time` says whether
+  // there is still time to start another snapshot.
   bool step(bool time) {
     if (!file_.idle()) return false;
     if (!reader_) {

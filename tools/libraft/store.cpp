@@ -111,8 +111,7 @@ void Store::wait_for_read(Done done) {
 
 void Store::flush() {
   vote_file_.flush();
-  // Hold back new log entries while the term and the vote are being written. libraft assumes that a
-  // new term reaches the disk before any entries that it appends afterwards.
+  // Do not write log entries until the term and the vote are on disk. libraft relies on this order.
   if (!is_writing_vote()) log_file_.flush();
 }
 

@@ -211,8 +211,8 @@ std::vector<SnapshotResult> find_what_is_new(const std::vector<NodeAnswer>& answ
   return shots;
 }
 
-// Returns a copy of `cluster` with only the nodes whose snapshot has neither succeeded nor failed
-// yet. `shots` holds each node's result so far.
+// Returns the nodes that we are still waiting for: their snapshot has neither succeeded nor failed
+// yet.
 Cluster undecided(const Cluster& cluster, const std::vector<SnapshotResult>& shots) {
   Cluster rest = cluster;
   rest.nodes.clear();

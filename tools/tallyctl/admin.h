@@ -37,7 +37,7 @@ struct Handover {
 // Does the work of transfer_command(), but prints nothing.
 Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t to);
 
-// ---- Texts that `tallyctl status` and `tallyctl watch` have in common ----
+// ---- Formatting helpers shared by `tallyctl status` and `tallyctl watch` ----
 
 // Formats `rows` as the lines of a table, leaving out the last columns if they do not fit into
 // `width`. The columns in `left` are left-aligned, and the others right-aligned.

@@ -97,16 +97,16 @@ class Bench {
     bool is_get = false;
     Bytes counter;
     int64_t delta = 0;
-    // When the operation should have started. The latency is measured from this time, so it
-    // includes any wait for a free client.
+    // When the operation was scheduled to start. We measure latency from here, so that a late start
+    // counts as latency too.
     Time due;
   };
   // One client of the benchmark, with its operations in flight.
   struct Load {
     std::unique_ptr<CtlClient> client;
     std::vector<Slot> slots;
-    // A free list for `slots`: the indexes at which a new operation can be stored. With --rate,
-    // `idle_` is used instead.
+    // The indexes of the slots that are waiting for their next operation. Used only when the
+    // benchmark runs at full speed (no --rate).
     std::vector<size_t> held;
   };
 
@@ -264,8 +264,8 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
     since_sent_.add(now - done.first_sent_at.value_or(slot.due));
   }
   if (history_ != nullptr) record(slot, done, now);
-  // After an unknown outcome, switch to a new client id (`lane`) in the history file. `tallysim
-  // check` rejects a history in which the same client continues after an unknown outcome.
+  // If the outcome is unknown, the operation may still be running. The recorded history allows only
+  // one running operation per client id (`lane`), so take a new id.
   if (done.outcome == Outcome::kUnknown) {
     slot.lane = next_lane_++;
     slot.sequence = 0;
@@ -279,9 +279,8 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
   }
 }
 
-// Without --rate, each client keeps as many operations in flight as it can. This function starts
-// new operations for one client (`load`), to replace those that have finished. Not used with
-// --rate.
+// Keeps one client (`load`) fully busy by starting as many operations as it can take. Not used when
+// the benchmark has a fixed rate.
 void Bench::fill_free_slots(Load& load, Time now) {
   // has_room() can be false even if few requests are in flight. For example, while request 1 is
   // unanswered, the client may send requests up to number 64 (kSessionWindow). Request 65 must wait

@@ -31,9 +31,9 @@ struct BenchOptions {
   bool spread = false;  // each client starts with a random node, not with the leader
 };
 
-// Runs the benchmark and prints its results. Returns tallyctl's exit code. If options.rate is set,
-// each operation has a scheduled start time. Its latency is measured from that time, even if the
-// operation could only be sent later.
+// Runs the benchmark, prints its results, and returns the exit code. If options.rate is set,
+// requests are sent on a fixed schedule. When a request is sent late, the delay is added to its
+// latency.
 int bench(const ClusterFlags& flags, const Cluster& cluster, const BenchOptions& options);
 
 }  // namespace tally::tools

@@ -47,7 +47,7 @@ std::string printable(std::string_view text) {
 
 namespace {
 
-// An error of one node. join_errors() makes a message for the user from such errors.
+// One node and what is wrong with it, for use in an error message.
 struct NodeError {
   std::string node;  // the name and the address of the node, such as "node 2 at HOST:PORT"
   std::string text;  // what is wrong
@@ -142,8 +142,8 @@ void CtlClient::settle() {
   heard_at_.reset();
 }
 
-// Passes the requests of client_ to the network, and calls on_done_ for each operation that has
-// ended. Repeats this until nothing is left, because on_done_ may start new operations.
+// Sends the queued requests, and calls on_done_ for each finished operation. That callback may
+// start new operations, so repeat until nothing is left.
 void CtlClient::collect() {
   const Time now = monotonic_now();
   while (!client_.dones().empty() || !client_.sends().empty()) {
@@ -379,8 +379,8 @@ std::vector<NodeAnswer> ask_status(const Cluster& cluster, Duration timeout) {
   std::vector<NodeAnswer> answers = ask_nodes(cluster, question, timeout);
   const net::Status* leader = find_leader(answers);
   if (leader == nullptr || leader->changing_members()) return answers;
-  // A removed node may still believe that it is a member, because the leader no longer sends it
-  // anything. So trust the leader's list of members, and correct the role of such a node.
+  // A node may not know that it was removed from the group. If the leader does not list it as a
+  // member, mark it as "removed".
   for (NodeAnswer& answer : answers) {
     const std::string& role = answer.message.status().role();
     const bool takes_part = role == "follower" || role == "candidate" || role == "learner";
@@ -507,8 +507,8 @@ Cluster with_new_members(Cluster cluster) {
       });
       cluster.nodes.push_back(found);
     }
-    // The node's list of members contains addresses only for members that were added later. Find
-    // the addresses of the original members in the node's list of connections.
+    // The member list may lack some addresses. Fill the gaps from the list of peers that this node
+    // is connected to.
     const auto& peers = answer.message.status().peers();
     if (members.empty() || peers.size() > static_cast<int>(kMembersMax)) continue;
     for (const net::Status::Peer& peer : peers) {

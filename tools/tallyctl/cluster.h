@@ -32,8 +32,7 @@ struct ClusterFlags {
   uint64_t timeout_ms = 10'000;  // the timeout of each operation
   bool forward = true;
   bool json = false;
-  // If true, the client may ask the nodes for the current members of the group, in case `peers` is
-  // out of date. It then sends requests to these members, too.
+  // If true, the client may discover and use group members that are not listed in --peers.
   bool finds_members = true;
 };
 
@@ -66,9 +65,8 @@ inline constexpr std::string_view kPeersMissing =
     "your cluster is, with --peers 1=HOST:PORT,2=HOST:PORT,... or in the environment variable "
     "TALLY_PEERS";
 
-// A client that uses the real network. The class Client (core/client/client.h) decides what to
-// send, and this class sends it. The owner must run the event loop, and call settle() after each
-// iteration.
+// The class Client decides which requests to send, but does no I/O itself. This wrapper sends them
+// over the real network. Call settle() after each iteration of your event loop.
 class CtlClient final : private ClientNetworkOwner {
  public:
   // Called when an operation has ended. `now` is the time at which the answer was received, or
@@ -189,9 +187,8 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
 // default addresses has answered.
 bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers);
 
-// Checks whether more than half of the nodes have refused the connection. If so, returns an error
-// message with their reasons, and otherwise an empty string. Such refusals usually mean that the
-// user has mistyped a flag, such as the cluster name, so the caller should exit with a usage error.
+// If a majority of the nodes refused our connection, returns an error message with their reasons.
+// Otherwise, returns an empty string.
 std::string refusals(const std::vector<NodeAnswer>& answers);
 
 // How long tallyctl waits for a node when it looks up the current members of the group. Nodes

@@ -97,10 +97,9 @@ class CounterWalk {
 
   std::string after_;         // the name of the last counter that was read
   bool is_complete_ = false;  // all pages were read
-  // The counters that are still waiting to be removed. They were read from the cluster or from a
-  // file.
+  // The counters for which we have yet to send a removal request.
   std::vector<Counter> to_remove_;
-  // The names of the counters that are being removed, by the id of the operation.
+  // The removals that are in progress: operation id -> counter name.
   std::map<uint64_t, std::string> removing_;
   uint64_t last_id_ = kPage;
   uint64_t found_count_ = 0;
@@ -173,9 +172,8 @@ void CounterWalk::remove(Counter&& counter) {
   const bool is_lowest = counter.value == std::numeric_limits<int64_t>::min();
   const int64_t delta = is_lowest ? std::numeric_limits<int64_t>::max() : -counter.value;
   const int64_t rest = counter.value + delta;
-  // An increment can set a lower and an upper bound for the counter's new value. Set both to the
-  // value that we expect. If another client has changed the counter since we read it, the request
-  // is then refused, and that client's change is not lost.
+  // Change the counter only if it still has the value that we read. Otherwise, we could wipe out
+  // another client's update. `lower` and `upper` enforce this.
   client_.start(monotonic_now(), ++last_id_,
                 Client::Execute{increment_command(
                     {.name = counter.name, .delta = delta, .lower = rest, .upper = rest})});
@@ -225,9 +223,8 @@ void CounterWalk::on_removed(const Client::Done& done) {
     }
     return;
   }
-  // Ignore errors that come from a race with another client:
-  // - kRefused: the counter no longer has the value that we read.
-  // - kRecordsFull: the counter no longer exists, and the cluster is too full to create it again.
+  // If another client has changed or deleted the counter since we read it, we get one of these two
+  // errors. That is no failure: just skip the counter.
   const bool has_changed = done.reason == Reason::kRefused || done.reason == Reason::kRecordsFull;
   if (!has_changed && !failure_) failure_ = done;
 }

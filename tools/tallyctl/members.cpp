@@ -54,8 +54,7 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
 // lost). `silent` lists the unavailable members.
 int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
-  // Returns true if voter `id` will be running after the change. A replacement node or a new
-  // address counts as running, because tallyctl has just contacted it.
+  // Returns true if voter `id` will be up once the membership change is complete.
   const auto is_running = [&](uint64_t id) {
     // A node that does not answer is listed in `silent`. But the user may be replacing it with a
     // new node (nonzero directory_id), or moving it to a new address. In both cases, it counts as
@@ -143,8 +142,8 @@ class Changer {
       : flags_(flags), cluster_(std::move(cluster)) {}
 
   int run(const MembersChange& change);
-  // Returns the names of the other groups that run in the same process as the leader. Call run()
-  // first.
+  // Returns the names of the other Raft groups that are hosted on the same server as our leader.
+  // REQUIRES: run() has been called.
   std::vector<std::string> other_groups() const {
     std::vector<std::string> names(leader_.groups().begin(), leader_.groups().end());
     std::erase(names, flags_.group);
@@ -177,9 +176,8 @@ class Changer {
   Cluster cluster_;
   std::vector<NodeAnswer> answers_;  // the newest answer of each node
   net::Status leader_;               // the newest status of the leader
-  // The lists of members that the group should have, in order. Usually there is only one. Replacing
-  // a node by a new one with the same id takes two: first a list without the old node, then a list
-  // with the new node.
+  // A membership change usually takes one step, but replacing a node under the same id takes two:
+  // remove, then add. This vector holds the desired member list after each step.
   std::vector<MemberMap> targets_;
   std::string told_;
   // True if the leader has refused a change because this client has no permission for it.
@@ -200,8 +198,9 @@ bool Changer::ask_leader() {
   return true;
 }
 
-// Parses `text` (ID=HOST:PORT) into `member`, and asks that node for its `status`. If the node does
-// not answer, the error message includes `advice` on how to start it.
+// The user names a node in `text`, as ID=HOST:PORT. This function stores the id and address in
+// `member`, and asks the node for its `status`. If there is no answer, the error message ends with
+// `advice`.
 Problem Changer::ask_node(const std::string& text, std::string_view advice, net::Member& member,
                           net::Status& status) const {
   Cluster only = cluster_;
@@ -287,9 +286,8 @@ Problem Changer::disk_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
   if (member.directory_id() == 0 || old == now.end()) return {};
-  // The user wants to add a node whose id is already in the group. Perhaps they just ran the same
-  // command twice. To find out, check that the address has not changed and that the leader is
-  // connected to the node.
+  // Adding the same node twice is allowed, but adding a different node with the same id is not. A
+  // changed address is a sign of a different node.
   const bool has_moved =
       !old->second.address().empty() && old->second.address() != member.address();
   if (!has_moved && is_connected(leader_, member.id())) return {};
@@ -372,8 +370,8 @@ Problem Changer::find_targets(const MembersChange& change) {
     added.set_votes(!change.learner);
   }
   if (change.verb == "add") {
-    // Fail if a different node already has this id. Otherwise, tallyctl would mistake that node for
-    // the new one, and report success.
+    // Refuse to add the node if its id already belongs to a different node. Otherwise, we would
+    // report success without adding anything.
     const Problem problem = disk_conflict(added);
     if (!problem.text.empty()) return problem;
     members[added.id()] = added;
@@ -710,8 +708,8 @@ void add_members_verbs(CLI::App& members, MembersChange& change) {
                            "--learners '' removes all learners");
   const std::string list = "Numbers of members, and ID=HOST:PORT for each new node";
   const auto add_list = [&](const std::string& flag, std::optional<std::string>& value) {
-    // Set `value` in a callback, so that an empty list (`--learners ''`) can be told from a missing
-    // flag. CLI11 would otherwise treat both alike.
+    // The callback runs only if the flag is present. This lets us distinguish an empty list
+    // (`--learners ''`) from a missing flag.
     set->add_option_function<std::string>(
            flag, [&value](const std::string& text) { value = text; }, list)
         ->type_name("LIST");

@@ -61,8 +61,8 @@ class Survey {
 
  private:
   const Duration timeout_;
-  // The addresses that have not answered in time. They are not asked again, because the command
-  // would otherwise wait for them once for every group.
+  // The addresses that did not answer in time. We skip them from then on, to avoid waiting for them
+  // again.
   std::set<std::string> silent_;
 };
 

@@ -6,8 +6,8 @@
 
 namespace tally::tools {
 
-// Spreads the leaders more evenly, prints how many groups each node leads, and returns the exit
-// code of tallyctl. --timeout-ms applies to each group separately.
+// Spreads the leaders of the Raft groups more evenly over the nodes, and prints the result. Returns
+// the exit code. --timeout-ms applies per group.
 int rebalance_command(const ClusterFlags& flags, const Cluster& cluster);
 
 }  // namespace tally::tools

@@ -190,9 +190,9 @@ std::string Survivor::remove_others() {
   return error_;
 }
 
-// Returns an error message if this node (`survivor`) and the other running voters still form a
-// majority. A forced recovery is then unnecessary, and could lose data. Otherwise, returns an empty
-// string.
+// A forced recovery can lose data, so it is only for groups that have lost their majority. Returns
+// an error message if a majority of the voters, counting `survivor`, is still available. Otherwise,
+// returns an empty string.
 std::string find_majority(const Survivor& survivor, ClusterFlags flags) {
   flags.cluster = survivor.node_file().cluster();
   flags.group = survivor.node_file().group();

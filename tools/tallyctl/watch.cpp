@@ -268,9 +268,8 @@ void Watch::count(const net::Status& status, const net::Status& before, Buckets&
 bool Watch::add(std::vector<NodeAnswer> answers, Time asked_at) {
   news_.clear();
   previous_ = std::exchange(answers_, std::move(answers));
-  // Compute the time between the previous poll of the nodes and this one, which is needed for rates
-  // such as increments per second. Use the times at which we asked, so that a slow answer does not
-  // distort the rates.
+  // The time since we last asked the nodes for their status. We need it to compute rates, such as
+  // increments per second.
   elapsed_ = asked_at - std::exchange(asked_at_, asked_at);
   const net::Status* leader = find_leader(answers_);
   const net::Status* leader_before = find_leader(previous_);

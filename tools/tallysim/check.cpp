@@ -181,8 +181,8 @@ class HistoryInput {
     if (!sim::parse_history(block, name_, block_, unused)) return false;
     parsed_bytes_ += block.size();
     if (history.empty() && !block_.empty()) {
-      // Reserve the memory for all operations at once. Their number is estimated from the first
-      // block.
+      // Estimate the total number of operations from the first block, and reserve memory for them
+      // now to avoid reallocations.
       history.reserve(block_.size() * (input_bytes_ / block.size() + 1) + block_.size());
     }
     history.insert(history.end(), std::make_move_iterator(block_.begin()),
@@ -202,8 +202,8 @@ class HistoryInput {
   const int descriptor_;
   const std::string name_;
   const uint64_t input_bytes_;
-  // All input so far. It is kept so that blame() can parse an invalid history again from the
-  // beginning, to find the number of the bad line.
+  // The whole input so far. We keep it so that an error message can give the number of the bad
+  // line.
   std::string text_;
   size_t parsed_bytes_ = 0;  // the parsed part of text_, which ends with a complete line
   History block_;            // the operations of one block; kept here only to reuse its memory

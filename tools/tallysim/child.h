@@ -54,8 +54,8 @@ struct ChildOutput {
 // real time.
 ChildOutput output_of_child(const std::function<void(int pipe_fd)>& work, uint64_t wall_ns_max);
 
-// Executes one run after the other in a child process. The process is reused until a run fails,
-// because starting a process takes longer than a short run.
+// Simulations run in a child process, because they may crash. Starting a process takes longer than
+// a short simulation. So this class reuses the same process until a simulation fails.
 class ChildRunner {
  public:
   // A run that takes more than `wall_ns_max` nanoseconds of real time is reported as a crash.

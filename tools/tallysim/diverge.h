@@ -17,9 +17,7 @@ namespace tally::tools {
 struct DivergeOptions {
   std::string a;  // the path of a tallysim program or of a capsule
   std::string b;
-  // `tallysim diverge` can run the same simulation with two builds of tallysim, such as an old and
-  // a new one. These arguments, such as --seed=4, select the simulation, and are passed to
-  // `tallysim run` in both builds. Not used when comparing two saved runs.
+  // The arguments to pass to `tallysim run` in both builds that we compare, such as --seed=4.
   std::vector<std::string> run_arguments;
 };
 

@@ -35,9 +35,10 @@ std::string prepare(const RunOptions& options, Loaded& loaded, sim::RunSpec& spe
   return spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
 }
 
-// A failed run may have been saved as a file in `directory`. If so, this function fills in the link
-// to that file and the commands that use it. The link is relative to `page`, the directory of the
-// HTML report.
+// Adds a download link and replay commands to `run`, for the HTML report. Does nothing if the run
+// was not saved.
+// - `directory`: where failed runs are saved.
+// - `page`: the folder of the HTML report.
 void add_capsule(const fs::path& directory, const fs::path& page, sim::FailedRun& run) {
   std::error_code error;
   const fs::path capsule = directory / fmt::format("seed-{}.capsule", run.seed);

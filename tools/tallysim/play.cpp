@@ -49,8 +49,8 @@ constexpr uint64_t kRunWallNsMax = 60'000'000'000;
 // The debugger keeps at most this many runs. Whenever the user edits a run, for example by crashing
 // a node, the result is kept as a new run. At the limit, the user must restart the debugger.
 constexpr size_t kRunCountMax = 1000;
-// odds() estimates how likely a run is to fail, by repeating the run with different random numbers.
-// Each call of odds() keeps repeating for this much real time.
+// The time limit for one call of odds(), which tries many random seeds to estimate the probability
+// of a failure.
 constexpr auto kOddsTime = std::chrono::milliseconds(400);
 
 std::string json_of(const google::protobuf::Message& message) {
@@ -148,14 +148,13 @@ class Debugger {
     return {.body = output.bytes};
   }
 
-  // Returns the JSON that the debugger's web page (sim/page/play.js) needs to let the user edit run
-  // `number`.
+  // Returns the settings and faults of run `number` as JSON, so that the user can edit them in the
+  // browser (sim/page/play.js).
   std::string controls_json(size_t number) const {
     // Maps the id of each fault to a pair: whether the fault is switched on, and the fault itself.
     std::map<int64_t, std::pair<bool, const sim::Fault*>> faults;
-    // The page also lists faults that the user has removed, so that they can be switched on again.
-    // Each edit creates a new run, so collect the faults from this run and all its earlier
-    // versions.
+    // The user may have deleted a fault and want it back. So list the faults not only of this run,
+    // but also of the runs that it was edited from.
     for (std::optional<size_t> run = number; run; run = runs_[*run].before) {
       for (const sim::Fault& fault : runs_[*run].spec.plan) {
         faults.try_emplace(fault.id(), run == number, &fault);
@@ -205,7 +204,8 @@ class Debugger {
   WebAnswer odds(size_t number, const std::string& body) const {
     simdjson::dom::parser parser;
     simdjson::dom::element wanted;
-    // The simulated time, in microseconds, at which the run switches to a different random seed.
+    // Repeat the original run exactly up to this simulated time (in microseconds), and use a
+    // different random seed from then on.
     int64_t at_us = 0;
     // Where to resume: if this is 50, earlier calls have tried 50 random seeds, and this call
     // starts with the 51st.
@@ -259,9 +259,8 @@ int play_command(const RunOptions& options, uint16_t port) {
     error = spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
   }
   if (!error.empty()) return usage_error(error);
-  // Offer the guided tour for beginners only if the user has not chosen a scenario or a seed. The
-  // tour describes Tally's counters, so do not offer it if the run simulates another system or
-  // another state machine.
+  // Offer the beginners' tutorial only if the user has kept the defaults, because it is written for
+  // the default simulation of Tally's counters.
   const bool has_tour = options.scenario.empty() && !options.seed_given && !sim::has_own_system() &&
                         sim::has_counters(spec.params);
   Debugger debugger(spec, name_of(options, loaded.scenario),

@@ -118,17 +118,16 @@ int prepare(const RunOptions& options, Loaded& loaded, RunSpec& spec) {
   return kExitOk;
 }
 
-// Records a description of each event of a replay, so that the user can be shown the first event
-// that differs from the original run.
+// A replay may turn out differently from the original run. We then want to show the first event
+// that differs. So this class records a description of each event.
 class EventTexts {
  public:
   explicit EventTexts(RunSpec& spec) : file_(open_memstream(&text_, &size_)) {
     CHECK(file_ != nullptr, "no memory for the run's events");
     spec.trail = file_;
     spec.trail_first = 1;
-    // We compare the replay with the original run event by event, using hashes that were saved with
-    // the original. These hashes exist only for the first kMarkCountMax events, so stop recording
-    // the replay's events after that many.
+    // Record at most kMarkCountMax (100,000) events, the same limit as for the saved run that we
+    // compare them with.
     spec.trail_last = sim::Digest::kMarkCountMax;
   }
   ~EventTexts() {
@@ -210,8 +209,8 @@ int replay_exit_code(ReplayOutcome outcome) {
   return kExitEnvironment;
 }
 
-// Describes the first event at which a replay differs from the original run. Only the replay's
-// version of the event is shown, because the original run was saved only as hashes.
+// Returns a text that tells the user what the replay did at the point where it began to differ from
+// the original run.
 std::string parting_text(const sim::Parting& parting, const sim::Capsule& capsule,
                          const RunResult& result, EventTexts& events, const std::string& path) {
   const std::string run = "--scenario " + shell_word(path);

@@ -49,11 +49,11 @@ int run_here(const sim::RunSpec& spec, const Finish& finish);
 
 int run_command(const RunOptions& options);
 
-// Repeats a run. If `what` is a seed or a scenario, this is the same as `tallysim run`. If it is a
-// file with a saved failing run, the exit code is (see sim::ReplayOutcome):
-// - 0: The run no longer fails.
-// - 1: The run fails in the same way as before.
-// - 4: The run differs too much from the original to show whether the bug still exists.
+// Implements `tallysim replay`. `what` is a seed, a scenario, or a file with a saved failure. For a
+// saved failure, the exit code is:
+// - 0: the failure is gone.
+// - 1: the failure happens again.
+// - 4: inconclusive, because the replay differs too much from the original.
 int replay_command(const std::string& what, RunOptions options);
 
 }  // namespace tally::tools

@@ -88,13 +88,11 @@ std::string read_slurm(SlurmTask& task, bool& is_set) {
   return {};
 }
 
-// The job scheduler Slurm starts many copies (tasks) of this program, and each runs one part of the
-// seeds. Returns an error message, or an empty string on success.
-// - `index` (out): the part for this task, counting from 1.
-// - `count` (in/out): the number of parts. Pass 0 to get one part per task.
+// Finds out which part of the seeds this Slurm task must run: part `index` of `count`. Returns an
+// error message, or an empty string on success.
 std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& count) {
-  // If the user has specified `count`, trust it. Slurm's own count of processes is too low when
-  // only some of them are rerun.
+  // If the user gave the total number of tasks (`count`), use it. Slurm's total is wrong when the
+  // user restarts only some of the tasks.
   if (count > 0) {
     index = task.id;
     if (task.step == 1 && index >= 1 && index <= count) return {};

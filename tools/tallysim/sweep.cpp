@@ -65,8 +65,8 @@ void on_interrupt(int) { interrupted = 1; }
     shared.running[worker].store(seed);
     sim::RunSpec spec;
     const std::string error = sim::make_run_spec(options.scenario, seed, options.assignments, spec);
-    // Options that were valid for the first seed can be invalid for this one, because each seed
-    // picks its own random parameters. Report the error and skip the seed.
+    // If the user's options conflict with the random parameters that this seed generates, report
+    // the error and skip the seed.
     if (!error.empty()) {
       SeedReport report;
       report.set_seed(static_cast<int64_t>(seed));
@@ -211,8 +211,8 @@ class Sweep {
     waitpid(worker.pid, &status, 0);
     close(worker.pipe_fd);
     worker.pid = -1;
-    // The worker has finished normally only if it was not in the middle of a seed. The exit code 0
-    // alone is no proof, because the code under test may have called exit(0).
+    // Exit code 0 does not prove that the worker finished its work. The code under test may have
+    // called exit(0). So also check that no seed was still running.
     const uint64_t seed = shared_->running[number].load();
     if (seed == kNoSeed && WIFEXITED(status) && WEXITSTATUS(status) == kExitOk) return;
     if (seed != kNoSeed && seed != worker.reported_seed) take(report_of_dead_child(seed, status));
@@ -334,8 +334,8 @@ class Sweep {
   std::map<std::string, uint64_t> seen() const {
     std::map<std::string, uint64_t> all;
     for (size_t i = 0; i < kNoteCount; ++i) {
-      // Skip events that occur only if there is a bug. Otherwise, their count of 0 would be
-      // reported as a gap in the testing.
+      // Leave out events that should never happen. Otherwise, the summary would list them as
+      // missing test coverage.
       if (is_impossible(static_cast<NoteKind>(i))) continue;
       const auto count = notes_.find(static_cast<int>(i));
       all[std::string(kNoteNames[i])] = count == notes_.end() ? 0 : count->second;
@@ -400,9 +400,8 @@ class Sweep {
     }
     std::sort(events_.begin(), events_.end());
     const uint64_t median = events_.empty() ? 0 : events_[events_.size() / 2];
-    // Write the seeds that were simulated into the JSON summary. If a range of seeds is divided
-    // among several jobs, tools/dev/merge_sweeps.py reads their summaries to detect missing parts
-    // and parts that were run twice.
+    // Record in the summary which flags and seeds this job ran. tools/dev/merge_sweeps.py uses this
+    // to check that parallel jobs covered each seed exactly once.
     const std::string flags = run_flags(options_.scenario_name, options_.assignments);
     const std::string shard =
         options_.shard.empty() ? "null"

@@ -109,7 +109,8 @@ std::string base_name(const char* path) {
   return slash == nullptr ? path : slash + 1;
 }
 
-// Opens a file. If this creates the file or deletes its content, records the change.
+// A wrapper around openat() that records when a file is created or truncated, so that a simulated
+// power loss can undo the change.
 int open_noted(int directory, const char* path, int flags, unsigned mode) {
   const std::lock_guard lock(mutex);
   const bool on = is_on();
