@@ -107,7 +107,7 @@ class Disk {
   // Gives this process exclusive use of the directory until this object is destroyed. Returns false
   // if the directory is in use, or on an error.
   // Also syncs the directory and its files, so that everything we read from them will survive a
-  // power failure.
+  // power failure. The previous process may have died before it synced its last writes.
   virtual bool lock() = 0;
 
   // ---- Asynchronous functions. They report to DiskClient::on_disk_done().

@@ -1,5 +1,7 @@
-// Dumps a storage file as readable text, to help debug corrupted files. Invalid records are marked.
-// Session secrets are left out for security.
+// Dumps a storage file as readable text, to help debug corrupted files. It accepts any bytes and
+// never fails. Session secrets are left out for security.
+//
+// Invalid records are marked. Only recovery decides whether they are damage or an unfinished write.
 #pragma once
 
 #include <string>

@@ -1,8 +1,9 @@
 // This file defines the log's format on disk: the names of the segment files, and the log's own
 // record types. All code that reads or writes the log goes through this file, so there is only one
 // parser.
-// Nothing here accesses the disk, and the parser is safe to call on invalid bytes.
-// See core/wire/record.h for records in general, and storage/README.md for the exact layout.
+//
+// Nothing here accesses the disk, and the parser is safe to call on invalid bytes. See
+// core/wire/record.h for records in general, and storage/README.md for the exact layout.
 #pragma once
 
 #include <compare>
@@ -18,8 +19,8 @@ namespace tally {
 
 // The version of the log's format. This program refuses a log with any other version.
 inline constexpr uint64_t kLogFormatVersion = 10;
-// No valid segment file is smaller than this, not even after a crash. Recovery treats a smaller
-// file as damaged.
+// No valid segment file is smaller than this, not even after a crash. A segment gets its final name
+// only once its full size is durable. So recovery treats a smaller file as damaged.
 inline constexpr uint64_t kSegmentBytesMin = 1024;
 inline constexpr size_t kSegmentRecordBytes = record_bytes(112);
 inline constexpr size_t kBatchRecordBytes = record_bytes(48);

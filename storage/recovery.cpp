@@ -145,8 +145,8 @@ class LogRecovery {
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
   size_t first_ = 0;
-  // True once recovery has started reading log entries. Only then can an error message say at which
-  // entry the damage begins.
+  // True once recovery has started reading log entries. Damage that is found from then on begins at
+  // the entry after `last_`.
   bool replaying_ = false;
   // The positions at which the disk has reported a read error.
   std::vector<LogPosition> unreadable_;
@@ -199,8 +199,8 @@ Recovered LogRecovery::run(LogTail& tail) {
 
 // ---- Handling a damaged log ----
 
-// Recovery calls this for every header that it finds, to keep track of the newest term and vote and
-// the highest batch number.
+// Keeps track of the newest term and vote and the highest batch number. Call this for each header
+// that may be the newest. For a segment header, `batch` is 0.
 void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
   newest_batch_ = std::max(newest_batch_, batch);
   if (at < newest_) return;
@@ -244,7 +244,7 @@ void LogRecovery::prepare_repair(LogTail& tail) {
   }
   // The node stores its votes in the log. If the end of the log is missing or unreadable, the last
   // vote that we found may be out of date. The following checks set `lost` in that case, or if we
-  // found no vote at all.
+  // found no valid header at all.
   bool lost = newest_ == LogPosition{} || newest_batch_ < known_batch_;
   for (const SegmentFile& file : files_) {
     lost = lost || (file.shortened && file.number >= newest_.segment);

@@ -34,7 +34,8 @@ struct LogTail {
   // file yet.
   LogPosition end;
   // The node starts a new log file when the current one would exceed this many bytes. Recovery sets
-  // this to 0 to force a new file right away.
+  // this to 0 to force a new file right away. It does so if there is no file yet, or if a crash has
+  // left an unfinished write in the current one.
   uint64_t capacity = 0;
   // The number of the newest log file. A preallocated file that is still unused does not count.
   uint64_t last_number = 0;
@@ -74,8 +75,11 @@ struct LogTail {
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 
-// Ensures that the recovered log continues from the snapshot. Drops entries that conflict with the
-// snapshot, and reports kDamaged if entries are missing in between.
+// Ensures that the recovered log continues from the snapshot in `result`. Drops log entries if
+// necessary, and reports kDamaged if entries are missing in between.
+//
+// `damage` describes the damaged snapshot files that recovery has skipped. It is empty if there
+// were none.
 void join_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
                    Recovered& result);
 

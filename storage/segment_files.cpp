@@ -74,8 +74,8 @@ void SegmentFiles::prepare_spare(const LogPosition& log_end) {
 // has used about half of the room that it had in the current one.
 bool SegmentFiles::spare_is_due(const LogPosition& log_end) const {
   if (log_end.segment > last_number_) return true;
-  // We prepare the next log file bit by bit while the current one fills up. After a restart, the
-  // current file may be almost full already. So we increase the pace to finish in time.
+  // After a restart, the current file may be almost full already. So we increase the pace to finish
+  // in time.
   const uint64_t left = segment_bytes_ - std::min(segment_bytes_ - 1, resumed_at_);
   const uint64_t pace = 2 * segment_bytes_ / left;
   return spare_filled_ < pace * (log_end.offset - resumed_at_);
@@ -110,7 +110,8 @@ void SegmentFiles::maybe_remove() {
     const bool free = begun_.size() >= 2 && begun_[1].last_before <= released_ &&
                       begun_[1].number <= open_number_;
     if (!free) return;
-    // The oldest log file on disk holds no entries that we still need, so remove it.
+    // The oldest log file on disk holds no entries that we still need, so remove it. This may be a
+    // file that is not part of the log, because a crash has left it without a valid header.
     removing_ = Removing::kOldest;
   }
   disk_.remove(removing_name(), kRemove);
@@ -127,14 +128,14 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
     disk_.truncate(spare_name_, 0, kTruncate);
     return Result::kNothing;
   }
-  // These operations can safely be retried if the disk was full. Syncs are excluded, because a
-  // failed sync may already have lost the data.
+  // These operations can safely be retried if the disk was full, because the file holds no data
+  // yet. Syncs are excluded, because a failed sync may already have lost the data.
   const bool can_repeat =
       token == kCreate || token == kTruncate || token == kFill || token == kRename;
   if (status == DiskStatus::kNoSpace && can_repeat) {
     spare_ = Spare::kNoRoom;
     // The disk is full. Give back the space that we took for the next log file, because the node
-    // needs it to write a snapshot.
+    // needs it to write a snapshot. Only then can the node delete old log entries to make room.
     if (spare_filled_ > 0) disk_.truncate(spare_name_, 0, kGiveBack);
     return Result::kNothing;
   }

@@ -368,7 +368,8 @@ void SnapshotStore::on_read(DiskToken token, DiskStatus status) {
   RecordView record;
   size_t consumed = 0;
   // Check that the record is undamaged and is the one that we asked for. A faulty disk could return
-  // a valid record from another snapshot.
+  // a valid record from another snapshot. To detect this, compare the piece's hash, which snapshot
+  // records store in the field `term`.
   const bool whole = status == DiskStatus::kOk &&
                      read_record(found->bytes, record, consumed) == RecordStatus::kOk &&
                      record.type == RecordType::kPiece && record.index == found->piece &&

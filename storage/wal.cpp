@@ -83,8 +83,8 @@ void Wal::encode(const StorageWrite& write) {
 size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   const bool with_hard_state = first == 0 && write.hard_state.has_value();
   const size_t entry_count = write.entries.size() - first;
-  // Only a vote, a new term or a single no-op may use the log file's reserved space. This keeps
-  // elections working when the disk is full.
+  // Only a write without entries (such as a vote) or with a single no-op may use the log file's
+  // reserved space. This keeps elections working when the disk is full.
   const bool may_use_reserve =
       entry_count == 0 || (entry_count == 1 && write.entries[first].type == EntryType::kNoop);
   const uint64_t reserved = may_use_reserve ? 0 : segment_reserve_bytes(config_.segment_bytes);

@@ -50,8 +50,9 @@ struct WalConfig {
   // The largest size of a batch. A batch is the data that the node writes to its log and then syncs
   // in one go. If there is more data to write, it is divided into several batches.
   uint64_t batch_bytes_max = uint64_t{4} << 20;
-  // At startup, the log must contain the write with this number. If it ends earlier, data was lost
-  // and the log is damaged. 0 if unknown.
+  // At startup, the log must reach at least the batch with this number. If it ends earlier, data
+  // was lost and the log is damaged. The number comes from a peer or from the file NODE. 0 if
+  // unknown.
   uint64_t known_batch = 0;
 };
 
@@ -107,7 +108,7 @@ class Wal final : public Storage, private DiskClient {
   // a new file.
   struct Part {
     LogPosition at;
-    size_t begin = 0;
+    size_t begin = 0;  // where the bytes to write start in buffer_
     size_t bytes = 0;
   };
 
@@ -151,8 +152,9 @@ class Wal final : public Storage, private DiskClient {
   HardState hard_state_;
   uint64_t last_batch_ = 0;  // the number of the newest batch
   EntryMark last_;           // the newest entry
-  // At startup, the snapshot may end at entry 100 while the log ends at entry 80. We then store
-  // entry 100 here. It tells the next write to discard the log and continue at 101.
+  // Set only if the log did not contain the snapshot's last entry at startup. For example, the
+  // snapshot ends at entry 100 while the log ends at entry 80. We then store entry 100 here. It
+  // tells the next write to discard the log and continue at 101.
   std::optional<EntryMark> reset_owed_;
   // The position of the next batch.
   LogPosition end_;

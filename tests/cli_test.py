@@ -601,7 +601,8 @@ class CliTest(unittest.TestCase):
         self.assertEqual(ran.code, VIOLATION)
         self.assertIn("is one of 257..320", ran.out)
         # Change the hash of one event in a copy of the recording. `tallysim diverge` must name
-        # exactly that event as the first difference.
+        # exactly that event as the first difference. Each `marks` line holds 64 hashes of four
+        # hexadecimal digits.
         marks = re.findall(r'^marks: "(.*)"', text, re.M)
         other = marks[4][:40] + ("ffff" if marks[4][40:44] == "0000" else "0000") + marks[4][44:]
         ran = Ran("diverge", a, self.write("b.capsule", text.replace(marks[4], other)))

@@ -55,8 +55,8 @@ std::vector<std::string> protect_negative_numbers(const CLI::App& app,
     if (takes_value && i + 1 < words.size()) front.push_back(words[++i]);
   }
   if (back.empty()) return words;
-  // Put the negative numbers after "--", so that the argument parser does not mistake them for
-  // flags.
+  // The argument parser never treats a word after "--" as a flag. So put the first negative number
+  // and all later arguments there.
   front.emplace_back("--");
   front.insert(front.end(), back.begin(), back.end());
   return front;

@@ -1,10 +1,10 @@
 // Use simulate() to test your own state machine in simulated clusters. It searches for bugs, and
 // helps you to understand the runs that fail. This is all the main() that you need:
 //
-// int main(int argc, char** argv) {
-// return tally::simulate(argc, argv, Locks(),
-// {.command = draw_command, .query = draw_query});
-// }
+//     int main(int argc, char** argv) {
+//       return tally::simulate(argc, argv, Locks(),
+//                              {.command = draw_command, .query = draw_query});
+//     }
 //
 // docs/library.md shows a complete example.
 #pragma once

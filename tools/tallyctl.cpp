@@ -146,7 +146,7 @@ void warn_of_age(const Client::Done& done, NodeId node) {
 }
 
 // Prints the result of `tallyctl inc` or `tallyctl get`, and returns the exit code. For `get`, pass
-// null as `inc`.
+// null as `inc`. `refused` is true if most nodes have refused this client and none has accepted it.
 int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
          const IncFlags* inc, bool refused) {
   const Reason reason = client.reason_of(done);
@@ -226,8 +226,8 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
   const bool applied = done.outcome == Outcome::kOk;
   // True if the cluster does not know the key.
   const bool absent = done.reason == Reason::kNeverApplied;
-  // Report "never applied" only for keys that tallyctl generated, which we know to be recent. The
-  // cluster may simply have forgotten an older key.
+  // Report "never applied" only for keys that tallyctl generated. The caller has checked that such
+  // a key is recent. A key that the user chose may simply have expired.
   const bool never = absent && key.starts_with(kOwnKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;
@@ -341,7 +341,7 @@ int operate(const ClusterFlags& flags, const Cluster& cluster, Client::Operation
     if (!error.empty()) return usage_error(error);
     loop.turn(client.due());
     // If we cannot find the leader, our list of nodes may be outdated, so refresh it. Do this only
-    // once, so that we cannot search forever.
+    // once, or a faulty node could keep us busy with made-up members.
     if (may_look_up && client.finds_no_leader() && monotonic_now() - begun >= kLookUpAfter) {
       may_look_up = false;
       client.learn_nodes(with_new_members(cluster).nodes);

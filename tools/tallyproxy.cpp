@@ -250,8 +250,9 @@ class Proxy {
         if (pipe->link().mode == Mode::kCut) pipe->abort();
         pipe->settle(now);
         deadline = std::min(deadline, pipe->deadline());
-        // If the server behind the proxy has died, stop listening right away. Otherwise, a client
-        // that reconnects would think that the server is still up.
+        // If the server behind the proxy has died, stop listening before we close the broken
+        // connection. Otherwise, a client that reconnects at once would think that the server is
+        // still up.
         Link& link = pipe->link();
         const bool may_refuse = pipe->broken() && pipe->lost_target() && link.mode == Mode::kPass;
         if (may_refuse && link.listener != nullptr && refuses(link.target)) link.listener.reset();
@@ -261,7 +262,7 @@ class Proxy {
         if (link.listener != nullptr) continue;
         // We closed this port because the node behind it was down. Reopen it when the node is back.
         // In the modes that simulate a network failure, the node's state must not be visible, so
-        // reopen it regardless.
+        // reopen it regardless. If listen() fails, the next check tries again.
         if (now >= probe_at_ && (link.mode != Mode::kPass || !refuses(link.target))) listen(link);
         deadline = std::min(deadline, now + kProbeInterval);
       }

@@ -141,7 +141,7 @@ bool Client::is_last_attempt(const Request& request, const ClientResponse& respo
   if (!request.maybe_applied) return !config_.retry || keys_full;
   // Applying a command stores its idempotency key. So if the key cannot be stored, the command was
   // never applied, and we can give up. Trust only the leader on this: its answers have a nonzero
-  // index.
+  // index. A follower's table of keys may be out of date.
   return keys_full && response.index != LogIndex(0);
 }
 
@@ -371,7 +371,7 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
   const bool answered = outcome == Outcome::kOk || outcome == Outcome::kRejected;
   if (answered && (!request.operation || request.sequence != 0)) {
     // Remember when the session was last used, so that we can replace it before it expires. To be
-    // safe, count from the request's first attempt.
+    // safe, count from the request's first attempt. The nodes cannot have started counting earlier.
     session_used_at_ = std::max(session_used_at_, *request.first_sent_at);
   }
   if (!request.operation) {

@@ -62,8 +62,9 @@ struct ClientConfig {
   // Says what the client does when an answer shows that an operation was not applied. True: it
   // sends the request again. False: the operation ends at once with kNotApplied.
   bool retry = true;
-  // Whether to resend a command that may already have been executed. The simulator turns this off
-  // when it tests other systems that cannot detect duplicates.
+  // Whether to resend a command that may already have been executed. If false, such a command ends
+  // with kUnknown. The simulator turns this off when it tests other systems that cannot detect
+  // duplicates.
   bool repeats_unknown = true;
   // True: a follower that receives a request asks the leader on the client's behalf (see
   // ClientRequest::forward). False: the follower only says which node leads, and the client sends
@@ -85,7 +86,8 @@ class Client {
  public:
   // Executes a command exactly once.
   struct Execute {
-    // The command to execute, already encoded as bytes.
+    // The command to execute, already encoded as bytes. Create it with Bytes::passing(), because it
+    // is short-lived.
     Bytes command;
     // A request in a session that the caller has opened with OpenSession. The caller numbers the
     // requests itself.

@@ -28,7 +28,8 @@ struct Increment {
   std::optional<int64_t> lower = {};
   std::optional<int64_t> upper = {};
   // If true, the answer includes a hash of the counter's name, so that the client can check which
-  // counter the answer belongs to.
+  // counter the answer belongs to. This matters when the client looks up an old answer by its
+  // sequence number.
   bool wants_name_hash = false;
 };
 

@@ -10,8 +10,8 @@
 
 namespace tally {
 
-// The configuration of one node. Only the fields inherited from NodeLimits can be changed at run
-// time (see Node::set_limits()).
+// The configuration of one node. At run time, Node::set_limits() can change the fields inherited
+// from NodeLimits, but not the fields declared here.
 struct NodeConfig : NodeLimits {
   // REQUIRES: identity.node_id == raft.id
   Identity identity;

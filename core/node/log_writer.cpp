@@ -61,6 +61,11 @@ void LogWriter::persist(Output& output, Time now) {
 
 // Returns the deadline for writing a "seal", a marker that tells crash recovery that the last write
 // finished. The seal is due once the log has been idle for an election timeout.
+//
+// Suppose that a node restarts and finds its last entries corrupt. Either a crash interrupted their
+// write, which is harmless, or the disk damaged durable data. A write begins only after the
+// previous one is durable, so any later write proves that the disk is at fault. An idle log gets no
+// later write, so the node adds an empty one. This empty write is the seal.
 Time LogWriter::seal_due_at() const {
   if (!seal_owed_ || is_writing() || node_.storage.is_full()) return kNever;
   return idle_since_ + node_.config.raft.election_timeout_min;

@@ -185,8 +185,8 @@ bool Node::can_apply_entries(const Envelope& envelope) {
   if (append == nullptr) return true;
   for (const Entry& entry : append->entries) {
     if (parts_.state.entry_error(entry).empty()) continue;
-    // This entry is invalid, so reject the whole message. If the entry were committed, every node
-    // would get stuck trying to apply it.
+    // This node cannot apply the entry, so reject the whole message. If the entry were committed,
+    // every node would get stuck trying to apply it.
     parts_.note(NoteKind::impossible_entry, node_of(envelope.from), entry.index.value());
     return false;
   }

@@ -13,8 +13,8 @@ namespace {
 // bytes together, the entry is full, and the next command begins a new one.
 constexpr size_t kEntryBytes = 16 << 10;
 
-// How often an idle node checks with the leader that its data is still up to date: once every 10
-// election timeouts.
+// After this many election timeouts without a read, a node checks with the leader that its data is
+// still up to date.
 constexpr int kUpToDateTimeouts = 10;
 
 // After this many election timeouts without a leader, a node refuses requests with the reason
@@ -62,12 +62,14 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
     }
   }
   // Fail early on a follower if the table of idempotency keys is full. The request has not been
-  // forwarded yet, so it was certainly not applied.
+  // forwarded yet, so it was certainly not applied. A refusal from the leader would leave the
+  // client unsure, because the network may duplicate a forwarded request.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
     // Nodes delete expired idempotency keys only when they apply a log entry. In an idle cluster,
-    // that would never happen. So send the leader a dummy request that creates an entry.
+    // that would never happen. So send the leader a dummy request that creates an entry. It closes
+    // a session that does not exist, which is harmless.
     if (node_.raft->leader() != kNoNode) {
       node_.send(endpoint_of(node_.raft->leader()),
                  ClientRequest{.forwarded = true, .operation = CloseSessionRequest{}});
@@ -157,13 +159,13 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
   ask_at_ = node_.now + kUpToDateTimeouts * node_.config.raft.election_timeout_min;
 }
 
-// Asks the leader for the read index: how far we must apply the log before answering reads. All new
-// reads share one request.
+// All new reads share one request for the read index.
 void Requests::ask_for_read_index() {
   const Raft& raft = *node_.raft;
   if (node_.now >= ask_at_ && raft.leader() != kNoNode) {
     // If no client has read for a while, do a dummy read, just to confirm with the leader that this
-    // node is still up to date.
+    // node is still up to date. If the node later loses the leader, it can then tell clients how
+    // old its data may be.
     admit_read(kNobody, ClientRequest{.operation = ReadIndexRequest{}}, /*can_confirm=*/true);
   }
   const uint64_t context = std::exchange(new_reads_context_, 0);
@@ -173,7 +175,7 @@ void Requests::ask_for_read_index() {
     return;
   }
   // We can promise the leader that we still follow it only if our term is on disk and our log is
-  // undamaged.
+  // undamaged. Damage may have erased a vote for a newer leader.
   const bool promises = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest question;
   question.request_id = context;
@@ -264,8 +266,8 @@ void Requests::on_read_index(const ClientResponse& response) {
     read->index = response.index;
     read->by_lease = response.by_lease;
     if (read->query || read->client == kNobody) continue;
-    // This client asked only for the leader's commit index, not for any data. So we can answer
-    // before that index is applied.
+    // This client asked only for the read index, not for any data. So we can answer before that
+    // index is applied.
     answer(read->client, read->request_id, {.index = response.index});
     read->client = kNobody;
   }
@@ -443,7 +445,8 @@ void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
 bool Requests::includes(const Token& token) const {
   const Term term = term_of(token.index);
   return token.index <= node_.state.applied_index() &&
-         // The two terms must be equal, unless one of them is unknown (0).
+         // The two terms must be equal, unless one of them is unknown (0). The entry may no longer
+         // be in our log, or the client may have sent only an index.
          (term == token.term || term == Term(0) || token.term == Term(0));
 }
 

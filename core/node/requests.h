@@ -94,11 +94,11 @@ class Requests {
   };
   // The address that means "no client". If a read has this address, the node sends no answer.
   static constexpr Endpoint kNobody{0};
-  // A read that cannot be answered yet. The node must first learn the leader's commit index (the
-  // "read index"), and then apply the log up to that index.
+  // A read that cannot be answered yet. The node must first learn the read index from the leader,
+  // and then apply the log up to that index.
   struct WaitingRead {
-    // Each read needs the leader's commit index. To save messages, the node fetches it once for a
-    // whole group of reads. This is the id of the group.
+    // Each read needs a read index. To save messages, the node fetches it once for a whole group of
+    // reads. This is the id of the group.
     uint64_t context = 0;
     Endpoint client;
     uint64_t request_id = 0;
@@ -110,7 +110,7 @@ class Requests {
     // True if the leader relied on its lease for this read, instead of asking a quorum to confirm
     // that it still leads (see ClientResponse::by_lease).
     bool by_lease = false;
-    // What the client wants to read. Empty if the client asks only how far the log is committed.
+    // What the client wants to read. Empty if the client asks only for the read index.
     std::optional<QueryRequest> query;
   };
   // A command that this node has forwarded to the leader. It has two request ids: `request_id` is
@@ -155,7 +155,8 @@ class Requests {
   uint64_t proposed_count_ = 0;
 
   // The next id for matching answers to requests. Ids start at a random value, so that a late
-  // answer from before a restart matches no request.
+  // answer from before a restart matches no request. Ids only increase, which keeps the queues
+  // sorted.
   uint64_t next_context_;
   std::deque<WaitingWrite> writes_;
   // An upper bound on how many records the pending writes will add to the state machine. Used to

@@ -85,7 +85,8 @@ Time Snapshots::deadline(Time now) const {
   if (is_reading_state()) return now;
   Time deadline = kNever;
   // Wake up when the next snapshot is due, but only if that time is in the future. A past deadline
-  // would cause a busy loop.
+  // would cause a busy loop. An overdue snapshot is waiting for another event, such as the end of
+  // an earlier snapshot, and that event wakes the node.
   if (due_at_ > now) deadline = due_at_;
   if (node_.storage.is_full()) deadline = std::min(deadline, std::max(room_due_at_, now));
   return deadline;
@@ -124,7 +125,8 @@ LogIndex Snapshots::log_base_after(LogIndex last) const {
 }
 
 // Frees space when the disk is full, by deleting from disk all log entries that are already in the
-// snapshot.
+// snapshot. This includes the entries that are normally kept for slow followers. The node can still
+// send those from memory until it restarts.
 void Snapshots::make_room(Time now) {
   const bool is_full = node_.storage.is_full();
   if (!is_full && !full_) return;
@@ -164,7 +166,8 @@ void Snapshots::maybe_begin(Time now) {
   if (again) node_.note(NoteKind::snapshot_unreadable, kNoNode, held.value());
   if (!again && applied == held) return;
   // Do not try to snapshot the same state twice, except to replace an unreadable snapshot (`again`)
-  // or to free space on a full disk (`for_room`).
+  // or to free space on a full disk (`for_room`). On a full disk, the last attempt may have failed,
+  // and there may be more room now.
   if (!again && !for_room && applied <= tried_at_) return;
   tried_at_ = applied;
   node_.note(NoteKind::snapshot_begun, kNoNode, applied.value());

@@ -144,7 +144,8 @@ class Snapshots {
   LogIndex tried_at_;
   Time due_at_ = kNever;
 
-  // ---- The fields below deal with a full disk.
+  // ---- A full disk
+  //
   // This node tells Raft whenever the disk becomes full or has room again. `full_` remembers the
   // last report: true means that the disk was full.
   bool full_ = false;

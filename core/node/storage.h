@@ -93,7 +93,8 @@ class StorageClient {
  public:
   virtual ~StorageClient() = default;
   // Reports that a write is on disk (`durable` is true), or that the storage has failed (false). A
-  // failure can happen at any time, and the node must then stop.
+  // failure can happen at any time. Nobody knows what is on the disk then, so the storage accepts
+  // no more writes, and the node must stop.
   virtual void on_storage_done(bool durable, const std::string& error) = 0;
   // Called when write_piece() or finish_snapshot() has completed. If `ok` is false, the storage has
   // abandoned the new snapshot. The log and older snapshots are not affected.
@@ -122,15 +123,14 @@ class Storage {
 
   // ---- Snapshots. The storage writes one snapshot at a time. It can write to the log meanwhile.
 
-  // Begins a new snapshot, whose last log entry is `last`. Only one snapshot can be written at a
-  // time, so this cancels any unfinished one. on_snapshot_written() is not called for a cancelled
-  // snapshot.
+  // Begins a new snapshot, whose last log entry is `last`. This cancels any unfinished snapshot.
+  // on_snapshot_written() is not called for a cancelled snapshot.
   // REQUIRES: `last` is not before the end of the newest snapshot on disk.
   virtual void begin_snapshot(const EntryMark& last) = 0;
   // A snapshot is written in this order: begin_snapshot(), then write_piece() for each piece, then
   // finish_snapshot().
   // REQUIRES: after each write_piece() or finish_snapshot(), the caller waits for
-  // StorageClient::on_snapshot_written() before it continues.
+  // StorageClient::on_snapshot_written() before it calls either of them again for this snapshot.
   virtual void write_piece(std::string_view piece) = 0;
   // Makes the snapshot durable, and reads it back to check it. On success, it becomes the newest
   // snapshot, which snapshot() returns.

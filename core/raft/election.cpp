@@ -95,6 +95,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   }
   // Ignore a candidate whose current term is far ahead of ours. Otherwise, an attacker could send
   // the highest possible term and so block all future elections.
+  // A pre-vote request contains the candidate's next term, so subtract 1 to get its current term.
   if (!is_in_reach(from, pre_vote ? request.term - 1 : request.term)) return;
   if (!pre_vote && request.term > term()) {
     note(NoteKind::higher_term_seen, from, request.term.value(), term().value());
@@ -163,7 +164,7 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
   }
   note(NoteKind::transfer_received, from);
   // A new leader normally waits for the old leader's lease to expire. After a handover there is no
-  // need, because the old leader gave up its lease.
+  // need, because the old leader gave up its lease, and all earlier leases have ended.
   leases_end_at_ = Time::min();
   // The leader has asked this node to take over, so start the election without a pre-vote. A
   // pre-vote would fail, because the other nodes refuse it while they still hear from a leader.

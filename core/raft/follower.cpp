@@ -71,8 +71,9 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
 void Raft::refuse_stale_term(NodeId from, Term stale) {
   note(NoteKind::append_refused_stale_term, from, stale.value(), term().value());
   // The sender is no longer the leader, so we reject its request. A leader uses the `round` and
-  // `sent_at` in replies to confirm that it may serve reads. We leave both blank, so that this
-  // reply confirms nothing.
+  // `sent_at` in replies to confirm that it may serve reads. We leave both blank, because the
+  // sender could be re-elected before this reply arrives. It could then serve reads without a real
+  // quorum.
   send_durable(from, AppendReply{.term = term(),
                                  .success = false,
                                  .match_index = LogIndex(0),
@@ -252,7 +253,8 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
 // snapshot.
 bool Raft::may_acknowledge() const {
   // After installing a snapshot, acknowledge nothing until the old log is deleted ("reset"). Until
-  // then, a restart could silently bring back the old log.
+  // then, a restart with a damaged snapshot file would bring back the old log. We would lose
+  // acknowledged entries without noticing.
   const auto is_reset = [](const Persisting& write) { return write.reset; };
   return durable_hard_state_.term == term() && !persist_owed_.reset &&
          std::none_of(persisting_.begin(), persisting_.end(), is_reset);
@@ -263,9 +265,9 @@ bool Raft::may_acknowledge() const {
 void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
   const bool may_answer = may_acknowledge();
   if (durable_index_ < verified || !may_answer) {
-    // We cannot reply until the disk write is done, and more requests may arrive meanwhile. One
-    // reply will answer them all. It must echo the newest request's `round` and `sent_at`, so save
-    // these.
+    // We cannot acknowledge the entries until the disk write is done, and more requests may arrive
+    // meanwhile. One reply will answer them all. It must echo the newest request's `round` and
+    // `sent_at`, so save these.
     owed_round_ = acknowledge_owed_ ? std::max(owed_round_, request.round) : request.round;
     owed_sent_at_ = acknowledge_owed_ ? std::max(owed_sent_at_, request.sent_at) : request.sent_at;
     // Remember to send the acknowledgement after the disk write. A new term clears this flag, so a
@@ -300,7 +302,8 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // 100". This function remembers that index. It does nothing if no repair is under way.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
   // Our log may have been damaged and repaired before. A delayed request could still refer to that
-  // earlier repair. So ignore the request unless its repair id matches ours.
+  // earlier repair, and its repair_index would miss the entries committed since then. So ignore the
+  // request unless its repair id matches ours.
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
     note(NoteKind::repair_index_known, from, request.repair_index.value());

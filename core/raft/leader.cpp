@@ -181,8 +181,8 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
       ++doubtful_count;
     }
     const uint64_t lag = log_.last_index() - progress->match_index;
-    // A learner may become a voter once it is only a few entries behind. But if the log is short,
-    // that is true even for an empty learner. So it must also have acknowledged at least one entry.
+    // A learner may become a voter once it has almost the whole log. But if the log is short, that
+    // is true even for an empty learner. So it must also have acknowledged at least one entry.
     const bool has_caught_up =
         progress->match_index > LogIndex(0) && is_close(*progress) && progress->repair == 0;
     if (!now->votes && !has_caught_up) {
@@ -556,9 +556,9 @@ bool Raft::forget_acknowledged(Progress& progress, const AppendReply& reply) {
 void Raft::wait_for_room(Progress& progress) {
   note(NoteKind::follower_full, progress.id, progress.next_index.value());
   progress.state = Progress::State::kProbe;
-  // The follower's disk is full, so it should get heartbeats but no entries. That is exactly what
-  // the leader does while `probe_outstanding` is true, so reuse this flag. The answers to the
-  // heartbeats will tell the leader when the disk has room again.
+  // The follower should get heartbeats but no entries. That is exactly what the leader does while
+  // `probe_outstanding` is true, so reuse this flag. The answers to the heartbeats will tell the
+  // leader when the disk has room again.
   progress.probe_outstanding = true;
   progress.inflight.clear();
 }
@@ -647,7 +647,9 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   }
   if (progress.next_index > log_.last_index()) progress.entries_due_at = kNever;
   if (!heartbeat_due) return;
-  // True if we sent entries so recently that they may still be on their way to the follower.
+  // True if we sent entries so recently that they may still be on their way to the follower. The
+  // heartbeat could overtake them, so it must not name them. The follower would refuse it although
+  // nothing was lost.
   const bool fresh =
       !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
   // To detect lost messages, the heartbeat names an entry that the follower should have by now. The
@@ -666,8 +668,8 @@ bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
     return false;
   }
   if (progress.entries_due_at == kNever) progress.entries_due_at = now_ + config_.deferral;
-  // Do not hold entries back when a heartbeat is due. A read on this follower may be waiting for
-  // them.
+  // Do not hold entries back when a heartbeat is due. Reads trigger heartbeats, and a read on this
+  // follower may be waiting for these entries.
   return now_ < progress.entries_due_at && !heartbeat_due && transfer_to() == kNoNode;
 }
 
@@ -768,7 +770,7 @@ void Raft::maybe_commit() {
 void Raft::choose_deferred() {
   if (config_.deferral == Duration(0)) return;
   // The number of followers that must get new entries right away, so that commits stay fast:
-  // - All of them during a membership change, which needs both an old and a new majority.
+  // - All of them during a change of the voters, which needs both an old and a new majority.
   // - Otherwise, just enough for a majority. The leader counts too, unless its disk is slow.
   size_t wanted = members().is_changing()
                       ? leading_->followers.size()
@@ -849,8 +851,8 @@ void Raft::fail_reads() {
   for (const Leadership::PendingRead& read : reads) out_->reads_refused.push_back(read.context);
 }
 
-// Returns the latest heartbeat round that a majority has answered. For example, if three voters
-// have answered rounds 9, 7 and 4, the result is 7.
+// Returns the latest heartbeat round that a quorum has answered. For example, if three voters have
+// answered rounds 9, 7 and 4, the result is 7.
 uint64_t Raft::round_confirmed() const {
   return quorum_value<uint64_t>(leading_->read_round, 0, [](const Progress& progress) {
     return progress.round_acknowledged;
@@ -874,7 +876,7 @@ uint64_t Raft::round_confirmed_by_all_except(const Progress& progress) const {
   return round;
 }
 
-// Returns when this leader was last in contact with a majority of the voters.
+// Returns when this leader was last in contact with a quorum.
 Time Raft::quorum_contact_at() const {
   // contact_at is when we sent a message that the follower then answered. We use the send time
   // because a delayed answer would make the contact look too recent.

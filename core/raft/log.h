@@ -108,7 +108,9 @@ class Log {
   }
 
   // Returns the index of the last entry whose index is at most `limit` and whose term is at most
-  // `term`. The search stops at the start of the log.
+  // `term`. If there is none, returns min(base_index(), limit).
+  // This lets a leader and a follower skip a whole term of conflicting entries at once (thesis
+  // §3.5).
   LogIndex last_index_not_above(LogIndex limit, Term term) const {
     LogIndex high = limit < last_index() ? limit : last_index();
     // Use binary search, since the log is sorted by term. With a linear search, an attacker could

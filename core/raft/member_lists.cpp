@@ -34,8 +34,8 @@ void MemberLists::add_report(NodeId from, MemberList list) {
   reports_[from] = std::move(list);
 }
 
-// Returns true if we should accept a membership update from this sender. We accept updates only
-// from members, so that strangers cannot fill our memory.
+// Returns true if we should accept a member list from this sender. The sender must be a member,
+// according to our log or to the backup list on our disk.
 bool MemberLists::may_report(NodeId from) const {
   if (from == kNoNode || find_in(own_, from) != nullptr) return true;
   const auto stored = reports_.find(kNoNode);

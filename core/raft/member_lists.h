@@ -46,7 +46,8 @@ class MemberLists {
   const MemberList& own() const { return own_; }
   void set_own(MemberList list);
   // Records who is in the group according to node `from`, replacing its previous report. Reports
-  // from non-members are ignored. `from` is kNoNode if we read the list from our own disk.
+  // from non-members are ignored. `from` is kNoNode for the backup list on our own disk, which
+  // tells us who the members are if our log is lost.
   void add_report(NodeId from, MemberList list);
 
   // This node may have missed a change of the members. So this function looks for `id` not only in

@@ -29,7 +29,7 @@ struct Member {
   // The random id of the member's data directory. It lets other nodes detect and refuse a member
   // whose disk was wiped. 0 for founding members, whose ids are learned when they first connect.
   uint64_t directory_id = 0;
-  // Where to reach this member, as HOST:PORT. Only the network code uses it. If it is empty, the
+  // Where to reach this member, as HOST:PORT. Raft itself does not use it. If it is empty, the
   // address comes from the --peers option.
   std::string address = {};
 

@@ -29,7 +29,7 @@ NewGroup form_new_group(Term term, const EntryMark& last, const Members& members
   // new one cannot begin until then.
   if (now.is_changing()) append(now.without_previous());
   // Make `self` the only voter. Like every change of voters, this must take two log entries (joint
-  // consensus), or the log would be invalid.
+  // consensus). Otherwise, nodes that join later would refuse the change.
   append(now.change_to({self}));
   if (now.is_changing()) append(now.without_previous());
   return group;

@@ -10,17 +10,15 @@
 
 namespace tally {
 
-// When most nodes are permanently lost, the group can no longer elect a leader. To recover, one
-// survivor removes all other members. This struct holds the term, vote and log entries that it must
-// save for that.
+// The term, vote and log entries that a surviving node must save to continue as a group of one.
 struct NewGroup {
   HardState hard_state;
   std::vector<Entry> entries;
 };
 
-// If most nodes are lost for good, the group cannot elect a leader. This function lets the survivor
-// `self` continue alone, by creating log entries that remove everyone else. The caller must save
-// the result to disk.
+// This function lets the survivor `self` continue alone, by creating log entries that remove
+// everyone else. Pass the survivor's current term, its last entry, and the members in its log. The
+// caller must save the result to disk.
 // REQUIRES: `members` contains `self` and at least one other node.
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,
                         const Member& self);

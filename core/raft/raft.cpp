@@ -14,8 +14,8 @@ namespace {
 // number, there could never be another election. So a message may normally raise the term by at
 // most this much.
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
-// A node that is far behind may raise its term by this much, but only once per election timeout. So
-// forged messages cannot quickly use up all terms.
+// A node that is far behind may raise its term by up to this much, but only once per election
+// timeout. So forged messages cannot quickly use up all terms.
 constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
 // Each node has a priority, and a leader hands leadership over to a node with a higher one. So a
 // leader that steps down because of a slow disk could get leadership straight back. To prevent

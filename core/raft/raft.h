@@ -133,6 +133,7 @@ struct Propose {
 };
 // Asks Raft, "Are we still the leader, so that we can answer a read?" (thesis §6.4). If yes,
 // `context` comes back in Output::reads_ready. If no, it comes back in Output::reads_refused.
+// Several reads can share one request.
 struct ReadRequest {
   uint64_t context;
 };
@@ -321,6 +322,7 @@ class Raft {
 
   // Processes `inputs` at the time `now`, and overwrites `out` with what the caller must do next.
   // The inputs are moved from, so do not reuse them.
+  // ChangeMembers inputs are handled after the other inputs and the timeouts. Proposals come last.
   // REQUIRES: `now` never goes backwards.
   void step(Time now, std::span<Input> inputs, Output& out);
 
@@ -559,7 +561,7 @@ class Raft {
   uint64_t round_confirmed_by_all_except(const Progress& progress) const;
   Time quorum_contact_at() const;
   LogTime log_time_now() const;
-  // Returns the highest value that a majority has reached. For example, if three nodes have the log
+  // Returns the highest value that a quorum has reached. For example, if three nodes have the log
   // indexes 9, 7 and 4, the result is 7.
   // - `own`: the leader's value.
   // - `least`: the lowest possible value, used for followers that must not count because their log
@@ -603,12 +605,12 @@ class Raft {
   // True: the storage has no room for new entries (see StorageFull).
   bool full_ = false;
   uint64_t priority_;
-  // Until this time, the node counts as unfit to lead, because its disk was recently too slow.
-  // Other nodes do not hand leadership over to it.
+  // Until this time, the node counts as unfit to lead, because its disk was recently too slow. It
+  // reports the priority 0, so that the next leader does not hand leadership straight back.
   Time unfit_until_ = Time::min();
 
-  // The pending disk writes. Initially, these include the term and vote, because the values read at
-  // startup may never have been synced to disk.
+  // What the current step will ask the caller to write to disk. Initially, this includes the term
+  // and vote, because the values read at startup may never have been synced to disk.
   Output::Persist persist_owed_{.hard_state = true};
   // The number of the newest persist request (see Output::persist).
   uint64_t persist_number_ = 0;
@@ -639,7 +641,8 @@ class Raft {
   // sends the acknowledgement as soon as these entries are durable.
   bool acknowledge_owed_ = false;
   // The heartbeat number and send time from the leader's latest request. We keep them while writing
-  // the entries to disk, because our reply must repeat them.
+  // the entries to disk, because our reply must repeat them. Valid only while acknowledge_owed_ is
+  // true.
   uint64_t owed_round_ = 0;
   Time owed_sent_at_;
   // The last leader that sent us data contradicting our committed entries. We ignore its messages
@@ -661,7 +664,7 @@ class Raft {
   std::optional<Leadership> leading_;
   // A leader tries to hand leadership over to a follower with a higher priority. Each attempt
   // blocks writes, so the leader waits between attempts. These two fields say when the wait ends
-  // and how long it is.
+  // and how long it is. They keep their values when this node steps down.
   Time yields_from_;
   Duration yield_pause_{};
 };

@@ -17,10 +17,9 @@ namespace {
 
 // When the reply to a query has this many bytes, no more records are added to it.
 constexpr size_t kReplyBytes = size_t{32} << 10;
-// The maximum work for one request: enough to examine about 8,000 records, which takes a few
-// milliseconds. A command that needs more is refused.
-// Do not change this limit or the costs below, or old and new nodes would refuse different
-// commands.
+// The maximum work for one request, in points: enough to examine about 8,000 records, which takes a
+// few milliseconds. A command that needs more is refused. Do not change this limit or the costs
+// below, or old and new nodes would refuse different commands.
 constexpr uint64_t kCostMax = uint64_t{2} << 20;
 // The basic cost of examining one record.
 constexpr uint64_t kRecordCost = 200;

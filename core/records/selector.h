@@ -1,6 +1,7 @@
-// A selector, such as "env=prod, cpu>4", picks records by their labels, as in Kubernetes. A
-// record's labels are stored as one string, sorted by key, with a space before each: " env=prod
-// tier=db".
+// A selector, such as "env=prod, cpu>4", picks records by their labels, as in Kubernetes.
+//
+// A record's labels are stored as one string, sorted by key, with a space before each:
+// " env=prod tier=db".
 #pragma once
 
 #include <cstdint>

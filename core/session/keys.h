@@ -66,7 +66,8 @@ class Keys {
     // arrives later with the same key is treated as a new command, and is executed.
     LogTime expires_at;
     // The time at which this key is deleted. It is kept for a while after it expires, so that late
-    // queries get "expired" instead of a misleading "never applied".
+    // queries get "expired" instead of a misleading "never applied". After this time, they get
+    // "never applied" even if the command was applied.
     LogTime forgotten_at;
     // The IP address of the client that first used this idempotency key.
     Origin origin;
@@ -77,8 +78,8 @@ class Keys {
   // block questions. This struct identifies one quota.
   struct Share {
     Origin origin;
-    // True for requests that only ask "was my command executed?". They are counted separately from
-    // requests that execute a command.
+    // True for requests that only ask "was my command executed?". If the answer is no, the nodes
+    // store the key, so that they can refuse the command if it arrives late.
     bool is_question = false;
     auto operator<=>(const Share&) const = default;
   };
@@ -99,7 +100,7 @@ class Keys {
   LogTime now_;
   Capture::Map keys_;
   // One client must not be able to fill the table with its idempotency keys. So this map counts the
-  // keys of each client address. An entry is erased when its count drops to 0.
+  // keys in each quota (see Share). An entry is erased when its count drops to 0.
   std::map<Share, uint64_t> share_counts_;
   // A min-heap that says when to remove each key from the table (Key::forgotten_at).
   std::vector<Deadline> deadlines_;

@@ -90,7 +90,7 @@ void append_log_command(const LogCommand& command, std::string& data);
 
 // Parses one command from the front of `data`, and advances `data` past it. Returns false if it is
 // invalid. The result points into the input bytes, so keep them alive. Fields that the command does
-// not use may keep their old values.
+// not use keep their old values, except that `command.command` is cleared.
 bool read_log_command(std::string_view& data, LogCommand& command);
 
 }  // namespace tally

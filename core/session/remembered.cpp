@@ -27,7 +27,7 @@ void Remembered::execute(LogTime now, std::string_view command, LogIndex index,
 void Remembered::repeat(std::string_view command, Answer& out) const {
   // The client gets the stored answer if any of these is true:
   // - It sent no command, and only wants the result.
-  // - The request was cancelled before it ran (kNeverApplied).
+  // - It was already told "never applied". That must stay true, whatever command arrives later.
   // - It sent the same command as before.
   const bool same = command.empty() || answer.reason == Reason::kNeverApplied ||
                     command_hash == XXH3_64bits(command.data(), command.size());

@@ -34,7 +34,8 @@ struct Remembered {
 
   // A client may send a request twice, but the command must run only once. So this function puts
   // the stored answer in `out`, marked as a duplicate. If the client has sent a different command
-  // this time, `out` gets an error instead.
+  // this time, `out` gets the error kOtherCommand instead. But an empty `command` only asks for the
+  // result, so it always gets the stored answer. A stored kNeverApplied is also always repeated.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

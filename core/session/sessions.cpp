@@ -162,7 +162,7 @@ void Sessions::forget_answers_before(uint64_t first_outstanding, Session& sessio
     place.sequence = 0;
     place.hash = 0;
     // Release the memory of a long reply. clear() would keep the buffer, so swap with an empty
-    // string instead.
+    // string instead. A short reply has no buffer, because it fits inside the std::string object.
     std::string& reply = place.remembered.answer.reply;
     if (reply.capacity() > sizeof(reply)) std::string().swap(reply);
   }
@@ -190,8 +190,8 @@ uint64_t Sessions::hash() const {
   return hash_sum_;
 }
 
-// Marks the session's hash as out of date. It is recomputed later, because the session will
-// probably change again soon.
+// Marks the session's hash as out of date. It is recomputed later, which saves work: most stored
+// answers are deleted so soon that they never have to be hashed.
 void Sessions::mark_changed(Session& session) {
   if (session.has_changed) return;
   if (changed_.size() == kChangedSessionsMax) update_hashes();

@@ -26,8 +26,8 @@ class SnapshotReader {
   SnapshotReader(ReplicatedState& state, size_t piece_bytes);
 
   // Continues to build the snapshot, but pauses after about `work_bytes` bytes so that the node can
-  // do other work. Returns true if you can now call take_piece(), and false if you must call fill()
-  // again.
+  // do other work. Returns true if the next piece is ready for take_piece(), and false if it needs
+  // more work.
   // REQUIRES: work_bytes > 0, and you have not taken the whole snapshot yet.
   bool fill(size_t work_bytes);
   // Sets `piece` to the next piece. Returns true if this was the last piece.

@@ -53,7 +53,8 @@ struct AppendRequest {
   Time sent_at;
   // With a lease, a leader answers reads without asking its followers, so it may not notice that it
   // was replaced. Its successor must therefore wait for the lease to end before committing writes.
-  // This field says how long to wait, or is 0 without leases.
+  // This field says how long to wait, counted from this message's arrival. It also covers the
+  // leases of earlier leaders. It is 0 if no leader has a lease (see RaftConfig::lease).
   Duration lease{};
   // A follower with a damaged log picks an id for its repair, and the leader copies the id into
   // this field. The follower checks the id, because a delayed message could belong to an earlier
@@ -247,7 +248,8 @@ struct ExecuteRequest {
   // The client has received the answers to all requests whose sequence numbers are lower than this.
   // So the nodes no longer need to store these answers.
   uint64_t first_outstanding = 0;
-  // The command for the state machine to execute.
+  // The command for the state machine to execute. It is short-lived, so create it with
+  // Bytes::passing().
   Bytes command;
 };
 
@@ -273,8 +275,9 @@ struct ExecuteOnceRequest {
   // executed: the client only asks for the result of an earlier request with the same idempotency
   // key.
   Bytes command;
-  // The client's IP address, filled in by the receiving node. Nodes limit how many idempotency keys
-  // each address may use. Address 0 is exempt.
+  // The client's IP address. The first node that receives the request overwrites it, so the client
+  // cannot choose it. Nodes limit how many idempotency keys each address may use. Address 0 is
+  // exempt.
   Origin origin = {};
 };
 
@@ -311,7 +314,8 @@ struct QueryRequest {
 // the log up to the read index.
 struct ReadIndexRequest {
   // The follower's current term, which helps the leader confirm that no newer leader was elected.
-  // It is 0 if the term is not on disk yet, or the follower's log is damaged.
+  // By sending it, the follower promises that it has not voted in a later term. It sends 0 if the
+  // term is not on disk yet, or if its log is damaged and it may have forgotten a later term.
   Term term = {};
 };
 
@@ -367,6 +371,7 @@ struct ClientResponse {
   // of this index.
   LogIndex index = {};
   // The term of the log entry at `index`, or 0 if the node has already deleted that entry.
+  // Together, `term` and `index` form a Token.
   Term term = {};
   // Only for reads: this answer is out of date by at most this long. For example, an age of 2
   // seconds means that the answer may lack the writes of the last 2 seconds.

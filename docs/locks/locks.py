@@ -64,8 +64,8 @@ def draw_query(random):
     return ("door", "gate")[random % 2]
 
 
-# The rest of this file is boilerplate for calling Tally's C library from Python. Each class mirrors
-# a struct in tally.h.
+# ---- The rest of this file is boilerplate for calling Tally's C library from Python. Each class
+# ---- mirrors a struct in tally.h.
 
 class Machine(ctypes.Structure):
     _fields_ = [

@@ -32,7 +32,7 @@ class RedisBundle {
   void add_exists(std::span<const std::string_view> names);
   // Some commands, such as PING, can be answered without the state machine. Inside a transaction,
   // their replies must still be sent in order with the others. This function stores such a `reply`,
-  // already encoded for Redis.
+  // already encoded for Redis. The reply can be an error. Use this function only in a transaction.
   void add_known_reply(std::string_view reply);
   // Adds all commands of a Redis transaction (MULTI ... EXEC) at once, so that they end up in the
   // same log entry. As in Redis, the client will get their replies in a single array.

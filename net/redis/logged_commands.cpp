@@ -182,8 +182,8 @@ void RedisServer::on_bundle_done(Connection& connection, const Client::Done& don
   connection.bundle_sent = false;
   if (connection.fd >= 0) {
     mark_dirty(connection);
-    // The state machine either applied the commands (kOk) or found that a counter would overflow
-    // (kRefused). Either way it produced a reply, which we translate for the Redis client.
+    // The state machine refuses a bundle (kRefused) only if it is a single increment that would
+    // overflow. Even then it produces a reply, which we translate for the Redis client.
     if (done.outcome == Outcome::kOk || done.reason == Reason::kRefused) {
       counts_.errors += bundle.put_replies(done.reply, connection.resp3, connection.out);
     } else {
@@ -261,9 +261,9 @@ void RedisServer::execute_transaction(Connection& connection) {
                 "counters that WATCH should protect. To change a counter only within limits, use "
                 "TALLY.INCRBY with MIN and MAX");
   }
-  // If one command of the transaction was refused, discard the whole transaction, so that it does
-  // not run only in part. The client cannot be relied on to cancel it: many client libraries send
-  // the final EXEC before they read any errors.
+  // If one command could not be queued, discard the whole transaction, so that it does not run only
+  // in part. The client cannot be relied on to cancel it: many client libraries send the final EXEC
+  // before they read any errors.
   if (transaction->failed) {
     return fail(connection,
                 "EXECABORT NOT_APPLIED Transaction discarded because of previous errors.");

@@ -63,8 +63,8 @@ struct RedisConfig {
   // The file with the users and the hashes of their passwords (net/redis/users.h). If empty, every
   // client may use all commands without a password.
   std::string users_file;
-  // Set this to enable TLS; the object must outlive the server. Clients then have to prove who they
-  // are. They use a password if `users_file` is set, and a client certificate if it is not.
+  // Set this to enable TLS; the object must outlive the server. Clients must then use TLS, unless
+  // `allows_plain` is set. Without a `users_file`, each TLS client also needs its own certificate.
   TlsCredentials* credentials = nullptr;
   bool allows_plain = false;  // if `credentials` is set: also accept connections without TLS
   // Limits how many sessions the clients of one IP address can open with TALLY.OPEN. If null, there
@@ -121,8 +121,8 @@ struct RedisCounts {
 class RedisServer final : public FrontEnd {
  public:
   // The Redis server talks to the Raft node like a client, so it needs client addresses
-  // (endpoints). Its addresses start at this number. Responses to these addresses must be passed to
-  // on_response().
+  // (endpoints). Its addresses start at this number, and end below RecordsServer::kFirstEndpoint.
+  // Responses to these addresses must be passed to on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{1} << 63};
 
   // `loop` and `owner` must outlive the server.
@@ -203,7 +203,10 @@ class RedisServer final : public FrontEnd {
     bool bundle_sent = false;  // `bundle` was sent to the node and is not answered yet
     bool bundle_closed = false;  // no further command may be added to `bundle`
     // True if the client has sent WATCH, which Tally does not support. Its next transaction then
-    // fails, rather than run without the protection it expects.
+    // fails, rather than run without the protection it expects. The error for WATCH is not enough,
+    // because the client may send the transaction before it reads that error.
+    //
+    // It is EXEC that fails. If MULTI failed, the next commands would run outside any transaction.
     bool relies_on_watch = false;
     // The index of this connection's session in the server's session pool. Valid only while the
     // connection has unfinished commands.
@@ -212,14 +215,15 @@ class RedisServer final : public FrontEnd {
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
     uint32_t first_slot = 0;
     size_t need = 0;  // `in` is incomplete until it has this many bytes; don't parse it before
-    // How many bytes of input had arrived when the connection began to wait for the leader. Reads
-    // that arrive later must wait again, or they could return stale data.
+    // How many bytes of unexecuted input the connection had when it began to wait for the leader.
+    // Reads that arrive later must wait again, or they could return stale data.
     size_t read_bytes = 0;
     Time read_by;           // reads that have no read index by this time get an error
     Time moved_at;          // while `blocked` is true: when the client last read or sent data
     size_t held_bytes = 0;  // the part of RedisServer::held_bytes_ that belongs to this connection
     // A client can send many standard Redis commands, such as INCR, without waiting for the
     // replies. The server collects them here and writes them to the log as one entry.
+    // The bundle is always empty while `slots` holds commands.
     RedisBundle bundle;
     // The client's TALLY.* commands that are still in progress, oldest first. Each is sent to the
     // cluster separately, so that it can be retried separately.

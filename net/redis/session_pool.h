@@ -83,8 +83,8 @@ class SessionPool {
   // session's sequence numbers and retries.
   struct Session {
     std::unique_ptr<Client> client;
-    bool touched =
-        false;  // `client` has requests to send, and this session is in the list touched_
+    // True if `client` has requests to send, and this session is in the list touched_.
+    bool touched = false;
   };
   bool is_roomy(uint32_t session_index) const;
   size_t session_count_max() const;

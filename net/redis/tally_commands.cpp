@@ -151,9 +151,7 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
   // says "I have the answers to requests 1 to 6, so you can forget them". Only increments need this
   // option. For other commands, it defaults to 1, so that nothing is forgotten.
   if (!increments && !first) first = 1;
-  // The cluster stores each answer in case the client retries. With "FIRST 7", the client says that
-  // it has received the answers to requests 1 to 6, so the cluster can delete them. Increments must
-  // have this option, or the stored answers would pile up.
+  // Increments must have the option FIRST, or the stored answers would pile up.
   if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
   if (*first < 1 || *sequence < *first) {
     return "ERR FIRST is 1 or more, and SEQ is FIRST or more: FIRST is the lowest SEQ that you "

@@ -62,7 +62,8 @@ struct ServerOptions : NodeLimits {
   // running group.
   bool join = false;
   uint64_t connection_count_max = 20'000;  // maximum number of clients on each port
-  // The maximum number of connections per IP address on each port, or 0 for no limit.
+  // The maximum number of connections per IP address on each port, or 0 for no limit. Even with 0,
+  // one address cannot keep other clients out (see net/tcp/client_slots.h).
   uint64_t address_connection_count_max = 0;
   std::string commit;                    // the git commit from which the program was built
   uint16_t wire_version = kWireVersion;  // newest message format that this node uses
@@ -72,11 +73,12 @@ struct ServerOptions : NodeLimits {
   // A node with a higher priority takes over leadership from a node with a lower priority, as soon
   // as its log has caught up with the log of the leader.
   uint64_t priority = 1;
-  // A lease lets the leader answer reads without asking its followers. This is its length; 0 turns
-  // leases off. Warning: a badly wrong clock can cause stale reads (see RaftConfig::lease).
+  // A lease lets the leader answer reads without asking its followers. The leader uses only half of
+  // this time; the rest is a margin for inexact clocks. 0 turns leases off.
+  // Warning: a badly wrong clock can cause stale reads (see RaftConfig::lease).
   Duration lease = Duration(0);
   // The maximum number of sessions that one IP address can open at this node, so that one address
-  // cannot use up all of the cluster's sessions.
+  // cannot use up all of the cluster's 100,000 sessions. The default is low enough for 7 nodes.
   uint64_t address_session_count_max = 12'000;
   uint64_t segment_bytes = uint64_t{64} << 20;  // the size of each log file
   // A program that embeds the server can set this to learn about leader changes. If the process
@@ -126,7 +128,7 @@ using OptionPlaces = std::map<std::string, std::string, std::less<>>;
 // `places`. Returns an empty string, or an error such as "FILE:LINE:COLUMN: heartbeat_ms: ...".
 std::string load_config(const std::string& path, ServerOptions& options, OptionPlaces& places);
 // Like load_config(), but parses `text` instead of reading a file. `path` is only used to name the
-// file in error messages.
+// file in error messages and in `places`.
 std::string parse_config(const std::string& text, const std::string& path, ServerOptions& options,
                          OptionPlaces& places);
 

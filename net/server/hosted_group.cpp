@@ -26,8 +26,8 @@ constexpr Duration kTellProgress = std::chrono::seconds(1);
 // A log can lose entries, for example when an old backup is restored. To detect this, each node
 // keeps track of how far every node's log has grown. It saves these numbers at least this often.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// When a peer connects or disconnects, this node saves the peer's log length after this delay. The
-// delay gives a newly connected peer time to report it.
+// When a peer connects or disconnects, this node saves the peer's count of log writes after this
+// delay. The delay gives a newly connected peer time to report it.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
@@ -38,7 +38,8 @@ constexpr Duration kDeferral = std::chrono::milliseconds(5);
 // answers to about 200 MB.
 constexpr uint64_t kHttpConnectionsMax = 1000;
 // --segment-bytes sets the size of a log file. With several Raft groups in one process, each group
-// gets only a share of that size. This is the lower limit for a share.
+// gets only a share of that size. This is the lower limit for a share, unless --segment-bytes
+// itself is smaller.
 constexpr uint64_t kDividedSegmentBytesMin = uint64_t{1} << 20;
 
 const char* role_text(const Raft& raft) {
@@ -185,7 +186,7 @@ void HostedGroup::undo_first_start() {
   // wiped, and refuse us.
   const bool known = transport_ != nullptr && transport_->may_be_known();
   // Delete the node's identity file only if it is new and unused: this start created it, no peer
-  // knows the identity, and the node never ran.
+  // knows the identity, and the node never ran. A node that ran may have written a log.
   if (!had_past_ && !known && !started_) node_file_.remove();
 }
 
@@ -366,7 +367,7 @@ void HostedGroup::begin_turn(Time at, bool had_events) {
   // Run the Raft node only if one of these has happened:
   // - A message has arrived.
   // - A disk operation has finished.
-  // - A Redis or HTTP request may have arrived.
+  // - A Redis or HTTP request may have arrived. These set no flag, so any socket event counts.
   // - A deadline has passed.
   has_stepped_ = has_news_ || disk_->delivered_count() != seen_disk_count_ ||
                  (had_events && !front_ends_.empty()) ||
@@ -540,8 +541,8 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
   if (request == nullptr) return node_->receive(std::move(envelope));
   metrics_.on_request(from_client, monotonic_now);
   // Every node stores each reply until the client acknowledges it. Commands with several operations
-  // have long replies, so a bad client could use them to fill the nodes' memory. Refuse such
-  // commands.
+  // have long replies, so a bad client could use them to fill the nodes' memory. So only the nodes'
+  // own Redis servers may send such commands.
   if (from_client && has_counters_ && has_several_operations(*request)) {
     return refuse(envelope, Outcome::kRejected, Reason::kBadRequest,
                   "a command may change only one counter; to change several at once, use MULTI and "
@@ -730,8 +731,9 @@ void HostedGroup::on_status_request(net::Status& status) {
     out.clear_directory_id();
   }
   status.set_changing_members(raft.is_changing_members());
-  // If this node is waiting to join the group, report its data directory's id. The operator needs
-  // this id to add the node.
+  // Reveal the data directory's id only while this node is waiting to join the group. The operator
+  // needs this id to add the node. has_joined() alone is not enough: just after a restart, it can
+  // be false for a long-time member.
   if (!raft.has_joined() && node_file_.waits()) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());

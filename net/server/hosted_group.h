@@ -61,7 +61,7 @@ class HostedGroup final : private Clock,
   std::string start_records();
   std::string start_node();
   // Undoes a failed first start, so that the operator can retry with other options. Does nothing if
-  // the node has run or contacted a peer.
+  // the node has run, or if a peer may already know the id of its data directory.
   void undo_first_start();
 
   // Returns the next time at which this group has work to do. If `hears_clients` is false, the

@@ -64,8 +64,9 @@ class NodeFile {
   // REQUIRES: no peer has seen the old id, because a peer refuses a node whose directory id has
   // changed.
   void remove();
-  // Checks that this data directory belongs to the node `identity`, and that `voters` (from
-  // --peers) matches the stored voters. Returns an error message, or an empty string on success.
+  // Checks that this data directory belongs to the node `identity`. If the group still has its
+  // original members, also checks that `voters` (from --peers) matches the stored voters. Returns
+  // an error message, or an empty string on success.
   std::string check(const Identity& identity, const std::vector<uint64_t>& voters) const;
   // Returns the identity of the node that owns the data directory. It consists of the node's
   // cluster, group and id, and the directory's id.
@@ -113,8 +114,8 @@ class NodeFile {
   // Peers regularly report the number of the last batch that they wrote to their log. This function
   // remembers such a report for the peer with this `directory_id`. It ignores unknown peers.
   void see_peer_batch(uint64_t directory_id, const PeerBatch& batch);
-  // Writes the latest log lengths of this node and its peers to disk, so that they survive a
-  // restart. Returns an error message, or an empty string on success.
+  // Saves the latest counts of log writes of this node and its peers to disk, so that they survive
+  // a restart. Returns an error message, or an empty string on success.
   std::string store_batches();
   // A non-blocking version of store_batches(). Does nothing if the previous write is still running.
   // If a write fails, the next call returns the error.
@@ -142,7 +143,8 @@ class NodeFile {
   // votes, so it must not simply rejoin. Returns true if `peer` may connect (the rules are in
   // core/raft/members.h).
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
-  // Remembers which data directory `peer` uses, so that we notice if its disk is later wiped.
+  // Remembers which data directory `peer` uses, so that we notice if its disk is later wiped. Does
+  // nothing if we already know its directory, or if it joined the group later (`peer_was_added`).
   // Returns an error message, or an empty string on success.
   // REQUIRES: the peer's handshake was accepted.
   std::string remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);

@@ -341,7 +341,7 @@ bool Server::turn() {
 // larger batch (net/server/batching.h).
 Time Server::deaf_until() const {
   Time until = kNever;
-  // If one Raft group wants to wait 1 ms for more requests and another 5 ms, wait only 1 ms.
+  // If one Raft group wants to wait 1 ms for more requests and another 2 ms, wait only 1 ms.
   // Otherwise, the second group would slow down the first.
   for (const auto& group : groups_) until = std::min(until, group->deaf_until());
   return until;

@@ -40,7 +40,8 @@ class Loop final : private Watcher {
 
   // Starts watching `fd`. Whenever `fd` is ready for one of the `events`, turn() notifies
   // `watcher`. The `events` are those of epoll_ctl(). Before `fd` is closed, forget() must be
-  // called. REQUIRES: `fd` is not being watched.
+  // called.
+  // REQUIRES: `fd` is not being watched.
   void watch(int fd, uint32_t events, Watcher& watcher);
   // Changes the events for which `fd` is watched. If `fd` is already ready, the next turn() reports
   // it, even in edge-triggered mode.

@@ -28,8 +28,8 @@ void LoopThreads::drive(const std::function<bool()>& turn) {
   }
 }
 
-// The thread that runs the event loop can get stuck in a blocking call. The other thread calls this
-// function repeatedly to check for that, and takes over the loop if necessary.
+// The thread that runs the event loop can get stuck in a blocking call. The standby thread calls
+// this function repeatedly to check for that, and takes over the loop if necessary.
 void LoopThreads::stand_by(std::unique_lock<std::mutex>& lock) {
   standing_by_ = true;
   const uint64_t before = away_count_;

@@ -68,7 +68,7 @@ class ClientNetwork final : private ConnectionOwner {
   // Returns an empty string if the node has accepted the handshake.
   std::string describe(NodeId node) const;
   // Returns true if `node` refused this client for a permanent reason, such as a wrong certificate.
-  // Always false once any node has accepted the client.
+  // Always false once any node has accepted the client, because its settings are then right.
   bool is_refused_by(NodeId node) const;
   // Returns the number of nodes for which is_refused_by() is true.
   size_t refusal_count() const;

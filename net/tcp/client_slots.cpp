@@ -47,8 +47,7 @@ ClientSlots::Room ClientSlots::find_room(Origin origin) const {
   // Close another client's connection only if that makes the shares more even. Going from 6 and 4
   // connections to 5 and 5 does; going from 5 and 4 to 4 and 5 does not.
   if (most == holders_.end() || most->second.connections.size() < own_count + 2) return {};
-  // There is no room for the new client. The IP address with the most connections has to give one
-  // up. Take its least recently used connection.
+  // Take that address's least recently used connection.
   return {.found = true, .displaced = most->second.connections.front()};
 }
 

@@ -48,7 +48,8 @@ class ClientSlots {
   Room find_room(Origin origin) const;
   // Call this when a client connects from the IP address `origin`. It counts the connection towards
   // the limits, and returns a handle in `slot`.
-  // REQUIRES: the limits allow one more connection (see find_room()).
+  // REQUIRES: find_room() has found room. If it named a connection to close, call leave() for that
+  // connection first.
   void enter(uint64_t connection, Origin origin, Slot& slot);
   // Records that the connection was active just now.
   void touch(const Slot& slot);

@@ -1,5 +1,5 @@
-// The wire format for messages outside of Raft, such as handshakes, status requests and
-// administrator commands. See net/README.md for details.
+// Net frames are the wire format for messages outside of Raft, such as handshakes, status requests
+// and administrator commands. See net/README.md for details.
 // Raft messages and client requests use core/wire/codec.h instead.
 #pragma once
 

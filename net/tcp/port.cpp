@@ -111,11 +111,10 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
   if (inbound == nullptr || !inbound->connection->is_open()) return;
   if (!inbound->dirty && !dirty_.empty()) {
     // We are moving on to a new client. Answers usually come grouped by client, so the previous
-    // client's answers are probably complete and can be sent.
+    // client's answers are probably complete.
     const auto previous = inbound_.find(dirty_.back());
-    // `previous` is the client that the node was answering before this one. If many answers are
-    // queued for it, send them now, so that it can process them while the node answers other
-    // clients.
+    // If many answers are queued for the previous client, send them now. It can then process them
+    // while the node answers other clients.
     if (previous != inbound_.end() && previous->second.connection->queued_bytes() >= kEarlyBytes) {
       previous->second.connection->send_early();
     }
@@ -407,8 +406,8 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
     // command. So keep the connection open until its next message shows whether it is such a
     // command.
     inbound.without_slot = true;
-    // Too many clients are connected, so turn away any client that comes with normal requests. Only
-    // admin commands are still allowed.
+    // A client with normal requests sends nothing until its handshake is answered. So do not wait
+    // for its next message, but refuse it now.
     if (hello.has_requests()) refuse_without_slot(inbound, group_id);
     return;
   }
@@ -443,8 +442,8 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
-  // More handshakes may follow, because the peer sends one for each Raft group. Give up after
-  // kGroupsMax refusals.
+  // More handshakes may follow, because the peer sends one for each Raft group. If none is
+  // accepted, give up after kGroupsMax refusals, or when on_time() finds that time is up.
   const bool may_get_more = !inbound.greeted && ++inbound.refused_count < kGroupsMax;
   // Several Raft groups can share one connection. We have refused the handshake of one group, but
   // the others may still need the connection. Close it only if they do not.

@@ -417,9 +417,9 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
 
 // Returns the time at which this node gives up its current attempt to connect to `peer`.
 Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
-  // The timeout is only for connections that have never worked. Once the peer has accepted a
-  // connection, a late reply may just mean that it is busy with large messages. So wait without a
-  // limit.
+  // The timeout is only for connections that have never worked. Several Raft groups can share a
+  // connection. Once the peer has accepted the handshake of any group, ours may just be queued
+  // behind large messages. So wait without a limit.
   if (link.ready || link.outbound->greeted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
     // If this is the peer's only address, keep waiting for DNS. Otherwise, set a timeout, so that
@@ -571,8 +571,8 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     return;
   }
   // We regularly send our peers a signed count of our log writes, and the peer has now sent the
-  // last one back. If it is higher than our current count, we have lost entries and must stop.
-  // Check the signature, so that a lying peer cannot make us stop.
+  // last one back. If it is higher than our current count, we have lost entries. Check the
+  // signature, so that a lying peer cannot fake such a loss.
   if (node_file_.is_proven(reply.known_batch(), reply.known_batch_proof())) {
     known_batch_ = std::max(known_batch_, reply.known_batch());
   }
@@ -668,10 +668,9 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
 }
 
 // Checks whether `answer` tells a client the result of opening a session. If so, updates the
-// session count and fills in the client's address.
+// session count, and puts back the client's id, which begin_session() had replaced.
 void Transport::finish_opening_session(Envelope& answer) {
-  // `openings_` holds the unanswered requests to open a session. Check whether `answer` belongs to
-  // one of them.
+  // `openings_` holds the unanswered requests to open a session.
   const auto opening = openings_.find(answer.to.value());
   const auto* response = std::get_if<ClientResponse>(&answer.message);
   if (opening == openings_.end() || response == nullptr) return;

@@ -149,8 +149,8 @@ class Transport final : public Network, private PortUser {
   // Tells all peers the number of this node's latest log write. If this node is ever restored from
   // an old backup, they can then warn it that writes are missing.
   void tell_progress(uint64_t batch);
-  // Our log should contain at least this many batches of entries, because a peer remembers that we
-  // wrote them. Fewer means data loss. Returns 0 if unknown.
+  // Each write to our log (a batch) has a number. Returns the highest such number that a peer
+  // remembers, or 0 if unknown. If our log ends before that batch, it has lost data.
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.

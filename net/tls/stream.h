@@ -57,7 +57,7 @@ class Stream {
   std::string certificate_uris() const;
 
   // Reads data from `fd` into `bytes`, decrypting it if necessary. Returns the number of bytes, 0
-  // on EOF, or -1 with errno set.
+  // on EOF, or -1 with errno set. EAGAIN means that there is no data yet.
   // Warning: all streams on a thread share one buffer, so `bytes` is valid only until the next
   // receive().
   ssize_t receive(int fd, size_t bytes_max, std::string_view& bytes);

@@ -105,7 +105,8 @@ class Judge {
       Part& part = parts_[counter];
       result_.states_visited += part.states_visited;
       if (part.answer == Answer::kViolation) {
-        // One violation is enough to fail the whole check, so record the reason and stop here.
+        // One violation is enough to fail the whole check. We must stop here, because the later
+        // counters may not have been checked at all.
         note(CheckResult::Verdict::kViolation, part.why);
         return false;
       }

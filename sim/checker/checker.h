@@ -63,9 +63,9 @@ struct CheckResult {
   // The number of operations that got no answer, but that the checker assumes took effect. Always 0
   // unless the verdict is kOk.
   uint64_t unknown_used_count = 0;
-  // An increment that timed out may still take effect later, so the checker must accept values with
-  // or without it. This field counts the increments that are still in doubt. The more there are,
-  // the weaker the check.
+  // An unanswered increment may still take effect later, so the checker must accept values with or
+  // without it. This field counts those that the checker did not need to explain the history. The
+  // more there are, the weaker the check.
   uint64_t unknown_unspent_count = 0;
   uint64_t states_visited = 0;  // the number of search steps for all counters together
   // Explains why the verdict is not kOk. The text names the counter, the operations involved, and
@@ -75,13 +75,13 @@ struct CheckResult {
   // an impossible value. Each operation is given by its index in the history (the list of all
   // recorded operations).
   std::vector<size_t> culprits;
-  // True if the operations in `culprits` prove the violation on their own. False if they only show
-  // where the checker noticed it.
+  // True if the operations in `culprits` prove the violation on their own, even if the answers to
+  // all other operations are ignored. False if they only show where the checker noticed it.
   bool culprits_contradict = false;
   // The proof of a kOk verdict: replaying these operations in this order reproduces every answer.
   // Empty for other verdicts.
   // - Each element is an index into the history.
-  // - All operations on the first counter come first, then those on the second, and so on.
+  // - The operations are grouped by counter, in the order in which the counters first appear.
   std::vector<uint32_t> linearization;
 };
 

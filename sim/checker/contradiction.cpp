@@ -57,7 +57,7 @@ class ContradictionFinder {
 
  private:
   // Returns true if it can prove that the operations in `kept` contradict each other, such as two
-  // increments by 1 that both returned 5.
+  // increments by 1 that both returned 5 on a counter that only grows.
   // REQUIRES: `kept` is sorted.
   bool contradict(const std::vector<uint32_t>& kept) {
     if (kept.empty() || states_left_ == 0) return false;
@@ -97,7 +97,8 @@ class ContradictionFinder {
   }
 
   // Copies the history to weaker_, but keeps only the results of the operations in `kept`. All
-  // other results become unknown, so they cannot cause a violation.
+  // other results become unknown, so they cannot cause a violation. Other reads and rejected
+  // increments are left out, because they do not change the counter.
   void weaken(const std::vector<uint32_t>& kept) {
     weaker_.clear();
     weaker_.history = ops_.history;
@@ -118,8 +119,9 @@ class ContradictionFinder {
       weaker_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // Now copy the increments outside `kept`, marked as "may or may not have happened". We cannot
-    // omit them: a read that returned 5 would look wrong without the increments that led to 5.
+    // Now copy the successful increments outside `kept`, marked as "may or may not have happened".
+    // We cannot omit them: a read that returned 5 would look wrong without the increments that led
+    // to 5.
     for (const Completed& op : ops_.completed) {
       // The operations that we are checking had all finished by the time `ret_max`. An increment
       // that started later cannot have affected them, so skip it.

@@ -58,8 +58,9 @@ constexpr uint32_t kNoNode = ~uint32_t{0};
 // memory limit.
 constexpr uint64_t kHeightBytes = 128;
 
-// The checker groups the timed-out increments by how much they add. For example, one Level holds
-// every "add 1", and another holds every "add 10".
+// The checker groups the unanswered increments by how much they add. For example, one Level holds
+// every "add 1", and another holds every "add 10". The checker uses a Level's increments oldest
+// first, so it only has to count how many it has used.
 struct Level {
   uint64_t delta = 0;
   uint32_t released_count = 0;    // how many were invoked by the current stage's time limit
@@ -122,8 +123,8 @@ class ChainFiller {
   }
 
  private:
-  // One step in the search for a solution. It links to the previous step, so that the whole
-  // solution can be traced back at the end.
+  // A partial solution, which is one step in the search. It links to the previous step, so that the
+  // whole solution can be traced back at the end.
   struct Node {
     uint32_t parent;  // the shorter solution that this one extends, as an index into nodes_
     uint32_t stage;   // how far this solution gets, as an index into stages_
@@ -191,8 +192,8 @@ class ChainFiller {
     return true;
   }
 
-  // Tries to raise the counter by exactly `amount`, using increments that timed out. Returns false
-  // only if the checker has run out of steps or memory.
+  // Tries to raise the counter by exactly `amount`, using unanswered increments. Returns false only
+  // if the checker has run out of steps or memory.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
     if (!budget_.spend() || !budget_.make_room(used_, levels_.size()) ||
         !budget_.make_room(nodes_, 1)) {
@@ -233,11 +234,13 @@ class ChainFiller {
 
   // Adds the solution `candidate` to `others` and returns true, unless `others` already has one
   // that is at least as good. Removes any worse solutions.
+  // REQUIRES: all these solutions reach the same counter value.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
-      // Do not add `candidate` if an existing solution is just as good or better.
+      // It is safe to return in mid-loop, because nothing has been removed yet. A solution worse
+      // than `candidate` would also be worse than `other`, so it cannot be in the list.
       if (leaves_finer(other, candidate)) return false;
       // Remove the solutions that are worse than `candidate`.
       if (!leaves_finer(candidate, other)) others[kept++] = other;
@@ -302,8 +305,8 @@ class ChainFiller {
   // The leaves of the search tree that are still worth exploring, as indexes into nodes_. The next
   // step of the search continues from each of them.
   std::vector<uint32_t> frontier_;
-  // The results of the current search step, grouped by counter value. For example, by_height_[8]
-  // lists the search nodes in which the counter has reached 8.
+  // The results of the current search step, grouped by counter value. Each entry lists the search
+  // nodes that have reached one value. The key is that value as a height (see fill.h).
   std::map<uint64_t, std::vector<uint32_t>> by_height_;
 };
 

@@ -31,14 +31,15 @@
 
 namespace tally::sim::checker {
 
-// If a client reads 5 and later reads 8, the counter must have risen in between. A Stage records
-// one such rise: from which value, to which value, and by when.
+// If a client reads 5 and later reads 8, with no successful increment in between, unanswered
+// increments must have raised the counter. A Stage records one such rise: from which value, to
+// which value, and by when. The values are stored as heights (see above).
 struct Stage {
   // The last known value of the counter: the result of the previous successful operation, or the
   // initial value if there was none.
   uint64_t from;
-  // The inclusive range of allowed values for the counter. For example, "between 5 and 8" is low =
-  // 5 and high = 8. "Exactly 8" sets both to 8.
+  // The inclusive range of allowed values for the counter. For example, "between 5 and 8" is
+  // low = 5 and high = 8. "Exactly 8" sets both to 8.
   uint64_t low;
   uint64_t high;
   // Suppose that the counter rose from 5 to 8, and a read returned the 8 at time 100. Then only
@@ -64,8 +65,8 @@ struct PoolOp {
 // If a client gets no answer to an increment, the increment may or may not have taken effect. The
 // checker works out which of these increments did. This struct holds the result.
 struct Filling {
-  // The increments that timed out but still took effect, in the order of execution. Each element is
-  // an index into the history.
+  // The increments that got no answer but still took effect, in the order of execution. Each
+  // element is an index into the history.
   std::vector<uint32_t> ops;
   // `ops` holds several lists back to back, one for each Stage. This vector says where each list
   // ends. For example, {2, 5} means the index ranges [0, 2) and [2, 5).
@@ -74,7 +75,8 @@ struct Filling {
 
 // Says where fill_chain() or fill_any() failed.
 struct FillFailure {
-  // The index of the element of `stages` at which the search failed.
+  // The index of the element of `stages` at which the search failed. After kViolation, no choice of
+  // increments satisfies both this stage and all earlier ones.
   uint32_t stage = 0;
 };
 
@@ -96,9 +98,9 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// The counter went up several times (`stages`), and timed-out increments (`pool`) must be the
-// cause. This function picks increments that add up to each increase. It returns kOk and sets
-// `filling`, or returns an error and sets `failure`.
+// The counter went up several times (`stages`), and unanswered increments (`pool`) must be the
+// cause. This function picks increments that add up to each increase, and returns its result like
+// fill_chain(). It is slower, but also accepts deltas that do not divide one another, like 3 and 5.
 // REQUIRES: the size of each increase is known exactly, and both lists are sorted by time (ties in
 // `pool` by index).
 Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,

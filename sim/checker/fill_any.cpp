@@ -84,8 +84,8 @@ constexpr std::array<Pass, 4> kPasses = {{{2, 8, 64, 100},
                                           {4, 64, 256, 10'000},
                                           {kNoLimit, kNoLimit, kNoLimit, kNoLimit}}};
 
-// One part of a sum: `count` increments of the same size. For example, 10 + 1 + 1 has two parts,
-// one 10 and two 1s.
+// One part of a sum: `count` increments of the same size, classes_[cls].delta. In 10 + 1 + 1, the
+// two 1s may be stored as one Part or as two.
 struct Part {
   uint32_t cls;
   uint32_t count;
@@ -116,8 +116,8 @@ struct AvailableDelta {
   uint32_t cls;
   uint64_t left;  // the number of unused increments in this class
   uint64_t delta;
-  // The greatest common divisor of the deltas in this entry and all later ones. These deltas can
-  // only add up to multiples of it: 6 and 4 can never make 7.
+  // The greatest common divisor of this delta and all smaller available ones. These deltas can only
+  // add up to multiples of it: 6 and 4 can never make 7.
   uint64_t divisor;
   // The most that the available increments of this size and all smaller sizes can add to the
   // counter. For example, two increments by 5 and one by 3 give a total of 13. If the search needs
@@ -151,8 +151,7 @@ class AnyFiller {
         return Answer::kViolation;
       }
     }
-    // Not reached, because the last iteration of the loop always returns. The compiler cannot know
-    // that.
+    // Not reached. The last pass skips no combination of increments, so the loop always returns.
     return Answer::kUndecided;
   }
 
@@ -183,9 +182,11 @@ class AnyFiller {
     frames_.pop_back();
   }
 
-  // Runs one search with the limits in `pass`. Returns kOk if it finds a solution, kViolation if
-  // none exists, kNotApplicable if it needs higher limits, and kUndecided if the checker must give
-  // up.
+  // Runs one search with the limits in `pass`. Returns:
+  // - kOk if it finds a solution, which is then in frames_.
+  // - kViolation if none exists.
+  // - kNotApplicable if it needs higher limits.
+  // - kUndecided if the checker runs out of steps or memory.
   Answer run_pass(const Pass& pass) {
     reset();
     size_t dead_end_count = 0;
@@ -376,7 +377,8 @@ class AnyFiller {
     // checker's memory limit.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
     // If we now need more memory than we have reserved, reserve the difference. Give up if that
-    // would exceed the memory limit.
+    // would exceed the memory limit. frame.held_bytes also includes the frame's fixed overhead, so
+    // we may reserve as little as half of the real size. That is accurate enough.
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
       frame.held_bytes = bytes;
@@ -476,7 +478,8 @@ class AnyFiller {
   bool extend(const Pass& pass, size_t size, uint64_t amount, size_t begin) {
     if (!budget_.spend()) return false;
     if (size == 1) {
-      // Look for a single unused increment that adds exactly the missing `amount`.
+      // Look for a single unused increment that adds exactly the missing `amount`. This lookup is
+      // cheap, so it includes old increments too.
       const size_t c = class_of(amount);
       if (c < classes_.size() && c <= choice_.back().cls && classes_[c].delta == amount &&
           classes_[c].left() > taken_of(c)) {
@@ -497,7 +500,7 @@ class AnyFiller {
       if (cls.delta >= amount || cls.left() <= taken_of(c)) continue;
       // We need `size` numbers that add up to `amount`, so the largest must be at least the
       // average. We try the deltas from largest to smallest, so stop once they fall below the
-      // average.
+      // average. The test divides instead of multiplying, to avoid an overflow.
       if (cls.delta <= (amount - 1) / size) break;
       choice_.push_back({c, 1});
       const bool within = extend(pass, size - 1, amount - cls.delta, i);
@@ -524,7 +527,8 @@ class AnyFiller {
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
     // We want to prove that no set of increments adds up to `amount`. So we must consider every
-    // increment that was sent before the deadline. Count them, grouped by the value that they add.
+    // increment that was sent by the deadline. Count them, grouped by the value that they add.
+    // Another gap may need some of them, but counting too many never causes a false violation.
     std::vector<uint64_t> counts(classes_.size(), 0);
     for (const PoolOp& op : pool_) {
       if (op.invoke > stages_[stage].limit) break;
@@ -606,10 +610,10 @@ class AnyFiller {
   // gives the same hash as picking 5 and then 2.
   uint64_t used_hash_ = 0;
   // The increment amounts that the search will try, as indexes into classes_. Trying every amount
-  // is slow, so the search starts with only a few.
+  // is slow, so the search starts with only a few. The last pass does not use this list.
   std::vector<uint32_t> candidates_;
-  // A table of the increments that the search has not used yet, largest first. For example: two
-  // increments by 5, then one by 3.
+  // A table of the unused increments that could help to fill the current gap, largest first. For
+  // example: two increments by 5, then one by 3. Only the last pass uses this table.
   std::vector<AvailableDelta> available_deltas_;
   // The combination of increments that extend() is building.
   Choice choice_;

@@ -311,8 +311,8 @@ class LaneWatch {
   void add(const Operation& operation) {
     const auto [found, fresh] = lanes_.try_emplace(operation.client);
     Lane& lane = found->second;
-    // A client must finish each operation before it starts the next, and its sequence numbers must
-    // increase. Check both, unless this is its first operation.
+    // Check that this operation follows the client's previous one in the file, both in time and in
+    // sequence number. Skip the check for the client's first operation.
     if (!fresh && (!lane.return_ns || operation.invoke_ns < *lane.return_ns ||
                    operation.sequence <= lane.sequence)) {
       in_order_ = false;

@@ -1,6 +1,7 @@
-// Reads a history file, which lists the clients' requests and answers as lines of JSON. The parser
-// is strict: a missing, unknown or repeated field is an error. It does not judge whether the
-// answers are correct; checker.h does that.
+// Reads a history file, which lists the clients' requests and answers as lines of JSON
+// (core/client/history.h). The checker trusts everything in a history, so the parser is strict: a
+// missing, unknown or repeated field is an error. The parser does not judge whether the answers are
+// correct; checker.h does that.
 #pragma once
 
 #include <string>

@@ -21,7 +21,7 @@ class Axis {
     // edge of the picture.
     int64_t begin;
     // The x-coordinate, in pixels, at which to draw the end of any operation that returns at
-    // `time`.
+    // `time`. This equals `begin`, unless an operation that took no time needs room for its label.
     int64_t end;
   };
 

@@ -20,7 +20,7 @@ struct Grouping {
   // the end holds the size of `order`.
   std::vector<uint32_t> starts;
   // The number of operations that got a definite answer from the server: either a result or a
-  // rejection.
+  // rejection. A linearization must contain all of them.
   uint64_t answered_count = 0;
   // The number of operations whose outcome is unknown.
   uint64_t unknown_count = 0;

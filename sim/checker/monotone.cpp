@@ -108,6 +108,9 @@ bool MonotoneSolver::sweep() {
     }
     // Suppose that one read returned 7, and a read that started afterwards returned 5. That is
     // impossible, because the counter only grows. Report such a violation here.
+    //
+    // Reads of the same value may take effect in any order. They are sorted by start time, so they
+    // never trigger this check among themselves.
     if (op.ret < invoke_max) return explain_order(latest_item, p);
     if (op.invoke > invoke_max) {
       invoke_max = op.invoke;
@@ -131,8 +134,8 @@ bool MonotoneSolver::sweep() {
 // `*next_late`, and lowers `*next_late` for each element that it has handled.
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
   const bool at_end = gap.item == item_count_;
-  // This function handles only counter values below gap.to. Some increments were refused because
-  // the counter had reached gap.to or more. Skip them, since the caller has dealt with them.
+  // Some increments were refused because the counter had reached gap.to or more. Skip them if a
+  // successful operation follows the gap. The caller has then already dealt with them.
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;
   }
@@ -209,9 +212,9 @@ Answer MonotoneSolver::check_bounds() const {
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 
-// Suppose that clients read 5 and then 8, with no successful increment in between. Increments that
-// timed out must have added the missing 3. This function finds them and stores them in filling_, or
-// explains the failure in why_.
+// Suppose that clients read 5 and then 8, with no successful increment in between. Unanswered
+// increments must have added the missing 3. This function finds them and stores them in filling_,
+// or explains the failure in why_.
 Answer MonotoneSolver::fill() {
   if (stages_.empty()) return Answer::kOk;
   // Look for a simple violation first. Suppose that the counter jumped from 5 to 12, but that every

@@ -85,14 +85,14 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   return false;
 }
 
-// An increment can have a lower bound, as in "add 1 only if the result is at least 5". The server
-// may refuse it only while the counter is too low. This function writes the error message for a
-// refusal that came when the counter was already high enough.
+// An increment can have a lower bound, as in "add 1 only if the result is at least 5". If it has no
+// upper bound, the server may refuse it only while the counter is too low. This function writes the
+// error message for a refusal that came when the counter was already high enough.
 void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
   why_.blame(refusal.index);
   std::string proof;
   // For the error message, find an earlier operation whose result shows that the server should have
-  // accepted the increment.
+  // accepted the increment. The operations before position `below` left the counter too low.
   for (uint32_t p = below; p < item_count_ && proof.empty(); ++p) {
     if (item(p).ret >= refusal.invoke) continue;
     why_.blame(item(p).index);
@@ -221,8 +221,8 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
       value_at(stages_[first].from), unanswered);
 }
 
-// Reports that the counter exceeded its bounds. For example, clients only sent "add 1, but do not
-// exceed 10", and yet a read returned 12.
+// Reports that the counter jumped beyond the bounds of all unanswered increments. For example,
+// clients only sent "add 1, but do not exceed 10", and yet a read returned 12.
 void MonotoneSolver::explain_bounds(const Stage& stage) {
   const std::string goal = explain_goal(stage);
   const std::string from = explain_from(stage);

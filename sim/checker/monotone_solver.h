@@ -23,7 +23,8 @@ struct Refusal {
   // - kLate: too late, when the counter was already too high for it.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
   // A client can make an increment conditional on the counter's value. The server accepts it only
-  // if `low` <= counter <= `high`. Both limits are stored as unsigned numbers.
+  // if `low` <= counter <= `high` before the increment. Both limits are stored as unsigned numbers
+  // (see MonotoneSolver::height()).
   uint64_t low;
   uint64_t high;
   int64_t invoke;
@@ -80,8 +81,8 @@ class MonotoneSolver {
   const Completed& item(uint32_t p) const { return ops_.completed[keys_[p].slot]; }
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(item(p).post); }
-  // Returns the counter's value after the first `count` successful operations. If `count` is 0,
-  // that is the initial value.
+  // Returns the counter's value after the first `count` successful operations, as a height. If
+  // `count` is 0, that is the initial value.
   uint64_t height_after(uint32_t count) const { return count == 0 ? initial_ : post(count - 1); }
   std::string words(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return upside_down_ ? "falls" : "grows"; }
@@ -122,7 +123,7 @@ class MonotoneSolver {
   Explanation& why_;
   const bool upside_down_;
   // The solver converts all counter values to unsigned numbers, so that their differences cannot
-  // overflow. This is the counter's initial value in that form.
+  // overflow. This is the counter's initial value in that form (see height()).
   uint64_t initial_ = 0;
   uint32_t item_count_ = 0;
   std::vector<SortKey> keys_;  // one for each successful operation, sorted by value
@@ -131,7 +132,7 @@ class MonotoneSolver {
   std::vector<PoolOp> pool_;
   // A client can send an increment with a limit, such as "do not exceed 10". Different increments
   // can have different limits. These fields hold the lowest and the highest limit of all increments
-  // that timed out.
+  // in pool_, converted by height().
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
   // An unanswered increment can have a lower bound, such as "the result must be at least 5". If the

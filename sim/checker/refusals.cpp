@@ -79,8 +79,8 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_.size();
-  // Finds the first time that the server refused an increment because the counter was above `h`,
-  // and caps `deadline` at that time.
+  // Finds the first time that a client got a refusal because the counter was above `h`, and caps
+  // `deadline` at that time.
   auto apply_refusals_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_[--next]];
@@ -100,8 +100,9 @@ bool MonotoneSolver::compute_deadlines() {
     // Suppose that operation `p` read 8 and returned at time 100. The counter only grows, so all
     // operations that saw less than 8 must have taken effect by time 100, too.
     deadline = std::min(deadline, item(p).ret);
-    // Suppose that the server refused an increment at time 100 because the counter had reached 7.
-    // Then all increments that led up to 7 had happened by time 100. Lower their deadline to match.
+    // Suppose that the previous operation left 5, and `p` started from 9. At time 100, a client got
+    // a refusal because the counter had reached 7. Then the previous operation had taken effect by
+    // time 100. Lower its deadline to match.
     apply_refusals_above(height_after(p));
     deadlines_[p] = deadline;
   }
@@ -159,8 +160,9 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // This can happen only if the checker has a bug. Skipping is safe, because
-    // verify_linearization() checks the final result and would catch a wrong order.
+    // Some operation must have made the counter too high for this increment. If none did, the
+    // checker has a bug. Skipping is safe, because verify_linearization() checks the final result
+    // and would catch a wrong order.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);
@@ -175,8 +177,8 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   struct Place {
     int64_t time;
     uint32_t index;
-    // Breaks ties when sorting by time: true puts this increment after the successful operations
-    // with the same time, and false puts it before them.
+    // Breaks ties when sorting by time: true puts this increment after the other operations with
+    // the same time, and false puts it before them.
     bool behind;
   };
   std::vector<Place> places;

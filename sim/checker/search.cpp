@@ -135,9 +135,9 @@ class Search {
   // example, the search may try +2 and +3 together to explain why the counter rose by 5.
   uint64_t combination_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
-    // Cost is measured in visited states, but the work here consists of checking pairs of
-    // operations. A pair is much cheaper than a state. So count the pairs, and divide by
-    // kPairsPerState.
+    // Cost is measured in visited states, but the work here consists of checking pairs: a possible
+    // next operation, and a kind of unanswered increment. A pair is much cheaper than a state. So
+    // count the pairs, and divide by kPairsPerState.
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
@@ -268,8 +268,10 @@ class Search {
     *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
   }
 
-  // Advances the search by one step. The caller will keep the best `width` results. `several`
-  // selects a slower, more thorough mode. Returns false if the work limit is reached.
+  // Advances the search by one step, from layer_ to next_layer_. The caller will keep the best
+  // `width` results. If `several` is true, the function always tries combinations of unanswered
+  // increments, which is slow. Otherwise, it tries them only as a last resort. Returns false if the
+  // work limit is reached.
   bool expand_beam(size_t width, bool several) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -282,8 +284,8 @@ class Search {
     // waste time creating worse ones.
     const uint32_t spent_cap = spent_cap_of(next_layer_, width);
     for (size_t s = 0; s < layer_.states.size(); ++s) {
-      // Expand only the newly added states. The first `state_count` states have already been
-      // expanded.
+      // This loop can append new states to layer_. Only those need expand_completed(), because the
+      // loop above has already called it for the first `state_count` states.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
       if (layer_.states[s].spent_count >= spent_cap) continue;
       // Trying combinations of increments is expensive, so count it against the search's work
@@ -301,9 +303,9 @@ class Search {
     return true;
   }
 
-  // Returns the cutoff score for being among the best `width` states (lower is better). For
-  // example, with scores 0, 3, 5 and a `width` of 2, the cutoff is 3. Returns UINT32_MAX if there
-  // are too few states.
+  // Returns the cutoff score for being among the best `width` states. A state's score is the number
+  // of unanswered increments that it has used (lower is better). For example, with scores 0, 3, 5
+  // and a `width` of 2, the cutoff is 3. Returns UINT32_MAX if there are too few states.
   uint32_t spent_cap_of(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
     spent_counts_.clear();
@@ -348,9 +350,9 @@ class Search {
     return PassEnd::kProvenEmpty;
   }
 
-  // The search makes several attempts to order the operations. If they all fail, the error message
-  // should show the attempt that came closest to the end of the history. This function returns that
-  // attempt.
+  // The search follows several orders of the operations side by side. If they all fail, the error
+  // message should show the one that came closest to the end of the history. This function picks
+  // that state from layer_.
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {

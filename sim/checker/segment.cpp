@@ -7,7 +7,8 @@ namespace tally::sim {
 namespace {
 
 // A picture of a long history would be unreadable. So the HTML report shows at most this many
-// operations around a violation. If there is no violation, the limit is doubled.
+// operations. If there is no violation, it may add operations that had no effect, such as failed
+// requests, up to twice this number in total.
 constexpr size_t kShownMax = 300;
 // When the checker finds a violation, its HTML report shows the offending operations. For context,
 // it also shows up to this many operations before and after each of them.

@@ -143,7 +143,8 @@ void StateSpace::enable() {
 }
 
 // Marks reads and rejected increments as done if their answers match the counter's current value.
-// Returns true if there were any. Also refreshes scratch_candidates_.
+// Returns true if there were any. Also refreshes scratch_candidates_, which is valid only after a
+// call that returns false.
 bool StateSpace::take_observers() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
@@ -186,10 +187,10 @@ void StateSpace::take_increment(uint32_t p) {
 }
 
 // Returns true if `state` and scratch_ have made the same progress: they have the same counter
-// value, and the same operations left to process.
+// value, and the same operations left to process. Unanswered increments are not compared.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
   // Compare the plain numbers first, because that is cheap. The slow comparison of the lists runs
-  // only if they all match.
+  // only if they all match. `lateness` acts as a checksum of the successful increments so far.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
@@ -225,7 +226,7 @@ bool StateSpace::make_room(Layer& layer, size_t pending_count, size_t candidate_
 }
 
 // The search builds each new state in scratch_. This function stores the finished state in `layer`,
-// unless the state is redundant or there is no memory left.
+// unless the state is not worth keeping or there is no memory left.
 void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
   if (full_ || is_surpassed(layer)) {
     trail_ops_.resize(trail_begin_);
@@ -342,7 +343,7 @@ bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value
 }
 
 // Assumes that one more timed-out increment took effect: records it, and adds its delta to the
-// counter. `c` selects which increment.
+// counter. It takes the earliest unused increment in classes_[c].
 void StateSpace::use(size_t c) {
   push_trail_op(classes_[c].indexes[scratch_used_[c]++]);
   scratch_.value += classes_[c].delta;
@@ -361,8 +362,8 @@ std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
           static_cast<size_t>(high - classes_.begin())};
 }
 
-// Returns true if increment `other` is a duplicate of increment `p`, but finished earlier. The
-// search saves time by trying only the earliest duplicate.
+// Returns true if increment `other` makes the same change as increment `p`, such as from 5 to 7,
+// but finished earlier. The search saves time by trying only the earliest of such increments.
 bool StateSpace::covers(uint32_t other, uint32_t p) const {
   const SearchOp& x = ops_[other];
   const SearchOp& y = ops_[p];
@@ -460,8 +461,8 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
 }
 
 // Suppose that the counter is 3, but the next read returned 9. No single timed-out increment adds
-// 6, but several together might, such as 1+5. This function adds each such combination to the
-// search.
+// 6, but several together might. This function tries equal increments (2+2+2) and pairs (1+5), and
+// adds those that fit to the search. `i` is the read's position in the state's pending list.
 void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
@@ -483,9 +484,10 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   }
 }
 
-// A read returned 5, but the counter is only 3. The caller has found timed-out increments (`batch`)
-// that add the missing 2. This function applies them, then the read (operation `i`), and saves the
-// new state.
+// Suppose that a read returned 5, but the counter is only 3. The caller has found timed-out
+// increments (`batch`) that add the missing 2. This function applies them, then the read, and saves
+// the new state. `i` is the read's position in the state's pending list. A successful increment can
+// take the place of the read.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
   // `p` is the index in ops_ of the operation that we want to execute.
@@ -510,7 +512,8 @@ void StateSpace::cut(Layer& layer, size_t width) {
   ranking.resize(layer.states.size());
   std::iota(ranking.begin(), ranking.end(), 0U);
   // Partially sort the states, so that the `width` most promising ones come first. A full sort is
-  // not needed, because the rest will be dropped.
+  // not needed, because the rest will be dropped. A state is more promising if it has used fewer
+  // unanswered increments, because the search can still use the others.
   std::nth_element(ranking.begin(), ranking.begin() + static_cast<ptrdiff_t>(width), ranking.end(),
                    [&](uint32_t a, uint32_t b) {
                      const State& x = layer.states[a];

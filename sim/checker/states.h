@@ -95,7 +95,8 @@ struct State {
   // started after this time cannot come next.
   int64_t limit = 0;
   // The search prefers states that execute the oldest increments first. Such states have a low
-  // value here, which is the sum of the executed increments' return times (scaled down).
+  // value here, which is the sum of the executed increments' return times (scaled down). An old
+  // increment should go first because it blocks more operations.
   uint64_t lateness = 0;
   // The search looks at the operations in order of start time. This is the index of the first one
   // that it has not considered yet.
@@ -120,7 +121,8 @@ struct Layer {
   // per state, all these lists share this vector. Each element is an index into StateSpace::ops().
   std::vector<uint32_t> pending;
   // Each search state has a list of increments to try next. Allocating a vector for every list
-  // would be slow. So all the lists are concatenated here.
+  // would be slow. So all the lists are concatenated here. Each element is a position in that
+  // state's own pending list.
   std::vector<uint32_t> candidates;
   // How many unanswered increments of each kind have taken effect in each state. This is a table
   // with one row per state, stored row by row.
@@ -278,12 +280,13 @@ class StateSpace {
   // below belong to this state.
   State scratch_;
   // True if the cached value scratch_.limit is up to date. If false, enable() recomputes the value
-  // before using it.
+  // before using it. Code that removes the pending operation with the earliest return time must
+  // clear this flag.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
   // The search collects here the increments that it can try next. To save time, this vector never
   // shrinks, so do not rely on its size(). The number of valid elements is
-  // scratch_.candidate_count.
+  // scratch_.candidate_count. Each element is a position in scratch_pending_.
   std::vector<uint32_t> scratch_candidates_;
   std::vector<uint32_t> scratch_used_;
   // Temporary buffers. They are members only so that their memory is reused between calls.

@@ -209,6 +209,7 @@ class Replay {
   std::vector<bool> seen_;
   std::vector<const std::string*> counters_;
   int64_t value_ = 0;
+  // The latest start time among this counter's replayed operations, minus the clock error.
   Wide invoke_max_ = 0;
 };
 

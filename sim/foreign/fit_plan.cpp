@@ -13,7 +13,7 @@ namespace tally::sim {
 bool is_allowed(const System& system, FaultKind kind) {
   // Never allow the faults that rely on Tally's internals:
   // - LOST_WRITE and NEW_DISK need to know Tally's file format.
-  // - FALSE_ALARM makes Tally believe that a healthy node has died.
+  // - FALSE_ALARM, a false report that a node has died, relies on how Tally watches connections.
   const bool needs_tally = kind == LOST_WRITE || kind == NEW_DISK || kind == FALSE_ALARM;
   return !needs_tally && system.survives(kind);
 }
@@ -47,8 +47,8 @@ void fit_plan(const System& system, std::vector<Fault>& plan) {
     NoteSeen& note = *fault.mutable_trigger()->mutable_when()->mutable_note();
     const NoteKind drawn = *note_named(note.name());
     if (std::count(kGeneralNotes.begin(), kGeneralNotes.end(), drawn) > 0) continue;
-    // Replace this Tally-specific trigger with an event that every Raft implementation has, such as
-    // a node becoming leader.
+    // Replace this Tally-specific trigger with an event that any Raft implementation can have, such
+    // as a node becoming leader.
     const NoteKind general = kGeneralNotes[static_cast<size_t>(drawn) % kGeneralNotes.size()];
     note.set_name(std::string(kNoteNames[static_cast<size_t>(general)]));
   }

@@ -15,8 +15,8 @@
 
 namespace tally::sim {
 
-// The events that the simulator can detect in any Raft implementation. A test can use them as
-// triggers, as in "crash the node that becomes leader".
+// The events that the simulator can detect in any Raft implementation, by watching a node's status.
+// A test can use them as triggers, as in "crash the node that becomes leader".
 inline constexpr std::array kGeneralNotes = {NoteKind::recovered,
                                              NoteKind::higher_term_seen,
                                              NoteKind::became_candidate,
@@ -78,7 +78,8 @@ class ForeignHost final : public Host, private NodeEnv {
   void violate(std::string_view rule, std::string details) override;
 
   // Returns true if the node has stopped or crashed. From then on, the host ignores the node's
-  // calls, because a dead process could not make them.
+  // calls, because a dead process could not make them. Such calls can still come, because the
+  // simulator cannot interrupt the node's code in the middle of a function.
   bool has_ended() const { return has_stopped_ || is_crashing(); }
   void note(NoteKind kind, std::string_view format, uint64_t a, uint64_t b = 0);
   void note_role(const NodeStatus& now);
@@ -93,7 +94,7 @@ class ForeignHost final : public Host, private NodeEnv {
   // How often the node has called random_bits() since its start.
   uint64_t random_count_ = 0;
   // Remembers which client sent a request, so that the host can send the node's answer back to that
-  // client.
+  // client. SystemRequest::number is the index into `senders_`.
   struct Sender {
     Endpoint client;
     uint64_t request_id = 0;

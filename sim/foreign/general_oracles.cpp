@@ -71,7 +71,8 @@ void GeneralOracles::check_leader(const Subject& subject, const NodeStatus& stat
 }
 
 // Checks that this node's committed entries match those of the other nodes. Starts at index
-// `checked`, because the earlier entries have already been compared.
+// `checked`, because the earlier entries have already been compared. The entry at `checked` is
+// compared again, in case the node has overwritten it.
 void GeneralOracles::check_committed(const Subject& subject, const NodeStatus& status,
                                      LogIndex checked) {
   if (status.commit_index > status.last_index) {

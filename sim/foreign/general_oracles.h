@@ -38,7 +38,8 @@ class GeneralOracles final : public Oracles {
  private:
   // An entry that at least one node has committed.
   struct Committed {
-    // The first node known to have committed this entry, or kNoNode if none is known yet.
+    // The first node known to have committed this entry, or kNoNode if none is known yet. That
+    // happens if a node commits the entry and replaces it with a snapshot in the same step.
     NodeId node;
     // The term in which that node committed the entry.
     Term committed_in;

@@ -30,7 +30,7 @@ class Journal {
   // Call this every time the node wakes up. If records are waiting and the journal is not busy, it
   // starts writing them to disk.
   void flush();
-  // Call this whenever the disk reports that one of the journal's writes or syncs has succeeded. If
+  // Call this whenever the disk reports that a request with the journal's token has succeeded. If
   // the disk reports a failure, stop the node.
   void on_disk_done();
   // Returns true if all added records are durable.

@@ -43,7 +43,7 @@ struct SystemRequest {
   uint64_t number = 0;
   bool is_read = false;
   // The encoded request. Pass it to Counters::read() if it is a read, or to Counters::apply() if it
-  // is an increment.
+  // is an increment. To look inside it, use the decoders in core/counter/operations.h.
   std::string bytes;
 };
 
@@ -57,7 +57,8 @@ struct SystemAnswer {
   };
   uint64_t number = 0;
   Result result = Result::kDone;
-  // The state machine's reply for the client. Ignored unless `result` is kDone or kRefused.
+  // The reply for the client, as written by Counters::apply() or Counters::read(). Ignored unless
+  // `result` is kDone or kRefused.
   std::string reply = {};
   // The node that the client should ask next, if this node knows one. Used only if `result` is
   // kNotApplied or kUnknown.
@@ -113,7 +114,7 @@ class SystemNode {
   virtual void receive(NodeId from, std::string_view bytes) = 0;
   virtual void request(SystemRequest request) = 0;
   // Lets the node do its work. The simulator calls this when the node's timer expires, or after a
-  // message, request or disk result arrives.
+  // message, request or disk result arrives. The simulator checks the node after each call.
   virtual void wake() = 0;
 
   // ---- The following functions are optional. They let the simulator look inside the node, so that
@@ -133,8 +134,8 @@ class SystemNode {
   // it. The simulator passes only indexes that status() has reported as being in the log.
   virtual LogEntry entry(LogIndex /*index*/) const { return {}; }
   virtual std::string entry_text(LogIndex /*index*/) const { return "an entry"; }
-  // Returns this node's state machine, so that the simulator can inspect it. Returns null if the
-  // state machine is not a Counters object.
+  // Returns this node's state machine, so that the simulator can inspect it. It must reflect all
+  // entries applied so far. Returns null if the state machine is not a Counters object.
   virtual const Counters* counters() const { return nullptr; }
   // Returns the voters of the group, as far as this node knows them. The result nullopt means that
   // the voters never change.
@@ -149,13 +150,13 @@ class SystemNode {
   // TAKE_SNAPSHOT: this node should take a snapshot now.
   virtual void take_snapshot() {}
   // Called on the leader to change the group's voters to exactly `voters`. The change need not be
-  // done in one call, because the simulator keeps calling. For example, to get from {1, 2} to {1,
-  // 3}, you can add node 3 now and remove node 2 later. Used by the fault CHANGE_MEMBERS.
+  // done in one call, because the simulator keeps calling. Used by the fault CHANGE_MEMBERS.
+  // For example, to get from {1, 2} to {1, 3}, you can add node 3 now and remove node 2 later.
   virtual void change_voters(const std::vector<NodeId>& /*voters*/) {}
 };
 
 // The system under test. Each run has one System object, which outlives all nodes, so it can hold
-// data that they share.
+// the data for checks that compare several nodes.
 class System {
  public:
   virtual ~System() = default;

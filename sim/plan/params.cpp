@@ -245,7 +245,8 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   faults.set_aimed_percent(50);
   Params::Raft& raft = *params.mutable_raft();
   // Turn off automatic snapshots, because they would make all nodes discard their old log entries.
-  // This test needs a new leader that still has them.
+  // This test needs a new leader that still has them. TAKE_SNAPSHOT faults make only some nodes
+  // discard them.
   raft.set_snapshot_bytes(1'000'000'000);
   raft.set_snapshot_interval_ms(100'000 * election_ms);
   raft.set_kept_log_bytes(0);
@@ -338,7 +339,7 @@ Params draw_params(uint64_t seed) {
   const int64_t lanes = workload.clients() * workload.pipeline();
   workload.set_think_us_max(2 * params.duration_ms() * 1000 * lanes / operations);
   // On a slow cluster, make the clients wait longer before they retry. Otherwise, their retries
-  // could keep the cluster overloaded forever.
+  // could keep the cluster overloaded forever. Retries may use at most a third of its capacity.
   workload.set_attempt_timeout_ms(
       std::max(workload.attempt_timeout_ms(),
                3 * params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
@@ -352,8 +353,8 @@ Params draw_params(uint64_t seed) {
   // - An administrator replaces a node whose data is lost.
   auto& faults = *params.mutable_faults();
   if (params.spares() > 0) {
-    // Start the run without faults, so that some requests succeed. Otherwise, an early fault could
-    // stop the cluster for good, leaving nothing to check.
+    // Start the run without faults, so that some requests succeed. Otherwise, a membership change
+    // followed by disk damage could stop the cluster for good, leaving nothing to check.
     faults.set_calm_start_ms(15 * election_ms);
     faults.set_change_members(swarm.one_of("faults.change_members", {2, 8}));
     if (params.nodes() >= traits_of(NEW_DISK).nodes_min) {

@@ -19,7 +19,8 @@ Params calm_params();
 Params draw_params(uint64_t seed);
 
 // Adjusts `params` for a state machine with large snapshots. If sending them would be too slow to
-// simulate, it makes the nodes take snapshots less often.
+// simulate, it makes the nodes take snapshots less often. Call this for every state machine other
+// than the counters.
 void fit_to_larger_state(Params& params);
 
 // Sets one parameter. `assignment` contains its path and its value, such as

@@ -38,11 +38,12 @@ enum class Aspect : uint64_t {
 };
 
 // A hash salt for the random choice between restarting all nodes and restarting only a majority.
-// Any value works that no other choice uses.
+// Any value works that no other choice uses. draw_healed() uses 0, 1, 2 and so on for the nodes.
 constexpr int64_t kAllHealedKey = 1000;
 
 // Makes the random choices for a run's faults. If all faults shared one random generator, changing
 // one fault would change all later ones. So each fault gets its own, independent random numbers.
+// The parameter `entry` is the fault's number, counted from 1.
 class Drawer {
  public:
   Drawer(uint64_t seed, const Params& params) : seed_(seed), params_(params) {}
@@ -58,7 +59,7 @@ class Drawer {
     const auto* descriptor = faults.GetDescriptor();
     const auto* reflection = faults.GetReflection();
     // Pick a random kind of fault. Kinds with a higher weight in Params::Faults are more likely.
-    // First, add up all the weights.
+    // First, add up all the weights. The weight of kind N is in the protobuf field number N + 2.
     int64_t total = 0;
     for (int kind = FaultKind_MIN; kind <= kLastDrawnKind; ++kind) {
       total += reflection->GetInt64(faults, descriptor->FindFieldByNumber(kind + 2));

@@ -14,7 +14,7 @@
 namespace tally::sim {
 
 // To choose which byte of a disk to damage, we draw a random number up to this limit, and take it
-// modulo the data's size.
+// modulo the data's size. The limit is larger than any simulated disk, so every byte can be hit.
 inline constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
 
 // Returns a random list of faults for a run, sorted by time and numbered from 1. All of them begin

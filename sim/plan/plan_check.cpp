@@ -117,14 +117,13 @@ std::string unused_field(const Fault& fault) {
 }
 
 // A role, such as LEADER, selects the nodes that a fault hits. Returns true if `a` and `b` are sure
-// to select a common node.
+// to select a common node. A fault must not name the same node twice, so it cannot use both roles.
 bool overlap(Role a, Role b) {
   const auto has_leader = [](Role role) {
     return role == LEADER || role == LEADER_MAJORITY || role == LEADER_MINORITY;
   };
-  // A role, such as LEADER, selects the nodes that a fault hits. Two roles are sure to select a
-  // common node if they are equal, or if both include the leader. The exception is RANDOM_FOLLOWER,
-  // because two random picks can be different followers.
+  // Two roles are sure to select a common node if they are equal, or if both include the leader.
+  // The exception is RANDOM_FOLLOWER, because two random picks can be different followers.
   return (a == b && a != RANDOM_FOLLOWER) || (has_leader(a) && has_leader(b));
 }
 

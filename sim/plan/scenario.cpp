@@ -341,7 +341,8 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
   Scenario plain = scenario;
   plain.clear_varied();
   // Before we randomize the scenario, make sure that it has no errors, both without and with the
-  // user's --set options.
+  // user's --set options. An option could hide an invalid value in the file, and vary() would then
+  // compute with that value.
   std::string error = make_run_spec(plain, seed, {}, spec, culprit);
   if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;
@@ -376,8 +377,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   // - The user named no scenario. Then one seed in four gives a variation.
   if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
-    // Use the scenario that we just drew, if it works with the user's options. Otherwise, fall
-    // through to a fully random run.
+    // Use the scenario that we just drew, if it works with the user's options and we are testing a
+    // single Tally group. Otherwise, fall through to a fully random run.
     if (make_run_spec(variation, seed, assignments, spec).empty() &&
         make_system(spec.params) == nullptr) {
       spec.begins_like = variation.name();
@@ -400,8 +401,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   Params base = scenario.swarm() ? draw_params(seed) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;
-  // If we are testing a system other than Tally, adjust the default parameters, for example to turn
-  // off faults that it cannot survive.
+  // The parameters in `base` are meant for a single Tally group with counters. If we are testing
+  // anything else, adjust them, for example to turn off faults that the system cannot survive.
   const std::unique_ptr<System> system = make_system(spec.params);
   if (system != nullptr) fit_params(*system, base);
   if (!has_counters(spec.params)) fit_to_larger_state(base);

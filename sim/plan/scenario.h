@@ -21,7 +21,7 @@ struct ScenarioPart {
   // If the error is in a list, this is the index of the wrong element, counted from 0. For example,
   // `field` "fault" with `index` 2 means the third fault. -1 if the error is not in a list.
   int index = -1;
-  // The dotted path to the invalid field, such as "trigger.at_ms" for a fault's start time.
+  // The dotted path to the error inside `field`, such as "trigger.at_ms" for a fault's start time.
   std::string path;
 };
 

@@ -10,6 +10,7 @@ namespace tally::sim {
 
 // The simulator has a separate sequence of random numbers, called a stream, for each purpose. This
 // enum gives each stream a number, which draw() in core/draw.h hashes together with the seed.
+//
 // Never change or reuse a number, or old seeds would give different runs. Add new streams at the
 // end.
 enum class Stream : uint64_t {
@@ -29,7 +30,7 @@ enum class Stream : uint64_t {
   // Random numbers that make the nodes' clocks inexact. Each node gets one number for its clock's
   // offset, and one for its clock's speed.
   kClock = 6,
-  // Random numbers for the short delay between a message's arrival and its processing. Messages
+  // Random numbers for the short delay before a node processes an input, such as a message. Inputs
   // that arrive during this delay are processed together, as a group.
   kGrouping = 7,
   // Provides each node with a seed for its random election timeouts.

@@ -21,7 +21,8 @@ enum class UnknownFields : bool { kRefused = false, kAccepted = true };
 class TextPlaces {
  public:
   // Returns where the field `path` is in the text, as "file:line:column: ", or "" if it is missing.
-  // For a list, `index` selects the element.
+  // A path looks like "fault[2].target[0].node". If it ends with the name of a list, `index`
+  // selects the element: of("fault", 2) means of("fault[2]").
   std::string of(std::string_view path, int index = 0) const;
   // Works like changing into a subdirectory: the returned object looks up names inside `field`. So
   // inside("target").of("node") finds the field "target.node".

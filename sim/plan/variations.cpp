@@ -156,7 +156,8 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   // How long the random faults go on.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
-  // Make faults frequent enough that even a short run gets several of them.
+  // Make faults frequent enough that even a short run gets several of them. The gap before a fault
+  // is at most twice the interval, so the first fault begins in the first half of `rest_ms`.
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
   faults.set_calm_start_ms(middle_ms);
@@ -177,8 +178,8 @@ void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   if (trigger.has_when()) {
     const int64_t deadline_ms = trigger.has_deadline_ms() ? trigger.deadline_ms() : calm_from_ms;
     trigger.set_deadline_ms(std::max(trigger.from_ms(), std::min(deadline_ms, calm_from_ms)));
-    // Limit the fault to a few election timeouts, so that it ends well before the run does, even if
-    // it starts late.
+    // A fault that waits for a condition may start so late that it lasts beyond `calm_from_ms`.
+    // Limit the fault to half of the calm period, so that it ends well before the run does.
     length_ms = kCalmTimeouts / 2 * election_ms;
   }
   // Shorten the fault to `length_ms` if it would last longer. A missing duration means that there

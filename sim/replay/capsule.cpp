@@ -142,9 +142,8 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   // We save every Nth checkpoint, where N is `stride`. Saving all checkpoints of a long run would
   // make the file too large.
   uint64_t stride = 1;
-  // We cannot save more than kCheckpointCountMax checkpoints. So we try keeping every 2nd one, then
-  // every 4th, and so on. We use powers of two so that different runs keep checkpoints at the same
-  // positions, and can be compared.
+  // We use powers of two so that different runs keep checkpoints at the same positions, and can be
+  // compared.
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
   for (uint64_t i = stride; i <= count; i += stride) {
@@ -196,9 +195,8 @@ Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
     return trail.checkpoints[number * (interval / trail.interval) - 1];
   };
   uint64_t comparable = 0;
-  // Runs `a` and `b` each saved a hash every `interval` events, but their intervals may differ. We
-  // can compare only hashes that were taken at the same event. So one interval must be a multiple
-  // of the other.
+  // We can compare only hashes that were taken at the same event. So one run's interval must be a
+  // multiple of the other's.
   if (a.interval > 0 && b.interval > 0 && interval % a.interval == 0 &&
       interval % b.interval == 0) {
     comparable = std::min(a.checkpoints.size() / (interval / a.interval),
@@ -235,7 +233,8 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Part
   // had no faults.
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());
   // If the replay differed from the original run even before the first fault, it tested something
-  // else. Its success then does not prove that the bug is fixed.
+  // else. Its success then does not prove that the bug is fixed. If the original run had no faults,
+  // any passing replay counts as a fix.
   const bool another_run = !parting.same && parting.first <= first_fault;
   return another_run ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
 }

@@ -82,9 +82,9 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
   const LogIndex entry = result.violation->entry;
   const std::string& oracle = result.violation->oracle;
-  // The checks "witness" and "reads" find wrong answers to clients. To explain such an answer, we
-  // show when its log entry was committed. For other checks, or without an entry, there is nothing
-  // to show.
+  // The checks "witness" and "reads" find wrong answers to clients, such as a read that missed a
+  // log entry. To explain such an answer, we show when that entry was committed. For other checks,
+  // or without an entry, there is nothing to show.
   if (entry == LogIndex(0) || (oracle != "witness" && oracle != "reads")) return nullptr;
   const std::vector<Story::NodeState>& states = story.node_states();
   const auto commit =

@@ -33,7 +33,8 @@ struct Outline {
   // To explain a violation, we collect all trace lines that led to it, and then shorten the list.
   // This is the number of lines before shortening, or 0 if there was no violation.
   size_t past_count = 0;
-  // The number of trace lines that we consider relevant to the failure. 0 if the run did not fail.
+  // How many of the `past_count` lines are left after we drop the unimportant lines before the
+  // first fault. 0 if the run did not fail.
   size_t relevant_count = 0;
 };
 
@@ -50,7 +51,7 @@ Outline outline_of(const RunResult& result, const Story& story, size_t line_coun
 
 // When a run breaks a rule, the user wants to know why. This function returns a report with the
 // events that led to the failure, and the rule that was broken. It shows about `line_count_max`
-// lines of the trace.
+// lines of the trace, or all relevant lines if `line_count_max` is 0 (see outline_of()).
 // REQUIRES: `result` contains a violation, and `story` is from the same run.
 std::string explain_text(const RunSpec& spec, const RunResult& result, const Story& story,
                          size_t line_count_max);

@@ -323,7 +323,7 @@ class Report {
   }
 
   // Adds a row to the HTML report for each client request. The report calls these requests
-  // "operations".
+  // "operations". Runs with counters use append_operations() instead.
   void append_requests() {
     append_rows("operations", story_.requests(), [&](const Story::Request& request) {
       append("{},{},{},{},", request.lane, request.begin_ns / 1000,

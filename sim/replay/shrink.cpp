@@ -36,7 +36,7 @@ constexpr uint64_t kOtherSeeds = 24;
 // usual.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
 // The budget for retrying a run with other seeds, in simulated events. For example, it is enough
-// for 40 retries of a run with 5,000 events.
+// for 40 retries of a run with 5,000 events. Even a long run gets kOtherSeeds retries.
 constexpr int64_t kEventsForSeeds = 200'000;
 // The maximum number of other seeds to try when a simplified run no longer shows the bug.
 constexpr uint64_t kOtherSeedsMax = 80;
@@ -591,8 +591,7 @@ class Shrinker {
       std::vector<ClientOperation> operations = best_.operations;
       const int64_t commands = count_commands(operations);
       reduce_list(operations, [&](const std::vector<ClientOperation>& fewer) {
-        // Each command that we remove makes the log one entry shorter. Lower the log index that
-        // triggers the fault by the same amount, or the log might never reach it.
+        // Each command that we remove makes the log one entry shorter.
         const int64_t lowered = index - (commands - count_commands(fewer));
         return lowered > 0 && !fewer.empty() && accept_change([&](RunSpec& spec) {
                  spec.operations = fewer;
@@ -627,8 +626,9 @@ class Shrinker {
     }
   }
 
-  // Removes unneeded operations before `position`, and returns true if there were any. This
-  // renumbers the log entries, so the log index `index` is lowered to match.
+  // Removes unneeded operations before `position`, and returns true if there were any. The
+  // operation at `position` contains the log index `index`. Removing operations renumbers the log
+  // entries, so that index is lowered to match.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);

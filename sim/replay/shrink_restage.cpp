@@ -29,7 +29,7 @@ class Dice {
 };
 
 // Returns a random start time for a shorter replay of `spec`. The replay starts near the end
-// (`end_ms`) or just before a late fault, because earlier events rarely matter.
+// (`end_ms`) or just before a late fault.
 int64_t draw_begin_ms(const RunSpec& spec, int64_t end_ms, Dice& dice) {
   std::vector<int64_t> times = {end_ms};
   for (const Fault& fault : spec.plan) {
@@ -115,7 +115,7 @@ void lower_numbers(std::vector<ClientOperation>& operations, Dice& dice) {
 }
 
 // Randomly makes snapshots more frequent or the network slower. This helps a short run to hit bugs
-// that normally need a long run.
+// that need a snapshot or a busy follower, which normally takes a long run.
 void change_params(Params& params, Dice& dice) {
   if (dice.one_in(2)) {
     Params::Raft& raft = *params.mutable_raft();

@@ -1,5 +1,9 @@
 // A long failing run is hard to debug. This file generates short runs that resemble its end, in the
 // hope that one of them shows the same bug.
+//
+// Removing operations one by one does not always work. Some bugs need exact timing, such as a crash
+// during one particular write, and every removal changes the timing. So the caller tries thousands
+// of short runs, until one of them has the right timing.
 #pragma once
 
 #include <cstdint>

@@ -44,7 +44,7 @@ bool Directories::accepts(Node& node, const Node& peer, const TallyHost& peer_ho
   const uint64_t found = peer_host.directory_id();
   if (refuses(node, peer, peer_host)) return false;
   // The first time we meet one of the group's original members, remember the id of its data
-  // directory. If that id ever changes, the member has lost its data.
+  // directory. For members that were added later, we get that id from the member list.
   if (known == 0 && !peer.was_added) known = found;
   return true;
 }
@@ -82,7 +82,8 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
   // of them.
   std::vector<const TallyHost*> informed;
   // A voter that missed a membership change does not know the new members, and refuses their
-  // connections. So it may never catch up. `behind` collects such voters.
+  // connections. So it may never catch up. `behind` collects such voters. Non-voters are left out,
+  // because a node that is still joining accepts even unknown members.
   std::vector<const TallyHost*> behind;
   for (const TallyHost* host : running) {
     const bool knows_all = std::ranges::all_of(running, [&](const TallyHost* peer) {
@@ -95,7 +96,8 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
     }
   }
   // A node in `behind` has an outdated member list. That is harmless if an up-to-date node can
-  // still reach it and send the new list. So remove such nodes from `behind`.
+  // still reach it and send the new list. So remove such nodes from `behind`. If they are still
+  // members, they can then pass the list on to others.
   for (size_t i = 0; i < informed.size(); ++i) {
     std::erase_if(behind, [&](const TallyHost* host) {
       if (find(*host, *informed[i]) == nullptr) return false;
@@ -125,8 +127,8 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // The sender's disk was replaced while this message was in flight. As in a real network, the
   // message may still arrive.
   if (sent_at < sender.disk_since) {
-    // The sender lost its disk after sending this message. A real receiver disconnects as soon as
-    // it finds that out. So deliver the message only if the receiver has not found out yet.
+    // A real receiver disconnects as soon as it finds out about the new disk. So deliver the
+    // message only if the receiver has not found out yet.
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());
   }
@@ -136,9 +138,8 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // learns the newer one.
   const LogIndex sender_index = sender.lists.own().index;
   const LogIndex receiver_index = receiver.lists.own().index;
-  // Give the newer list of members to the node that has the older one. For simplicity, the
-  // simulated node keeps this list even if it restarts. A real node would forget the list, but
-  // would soon receive it again.
+  // For simplicity, the simulated node keeps the received list even if it restarts. A real node
+  // would forget the list, but would soon receive it again.
   if (sender_index > receiver_index) receiver.lists.add_report(from.id(), sender.lists.own());
   if (receiver_index > sender_index) sender.lists.add_report(to.id(), receiver.lists.own());
   return true;

@@ -28,8 +28,8 @@ class Directories {
   // Returns true if a message that `from` sent at `sent_at` reaches `to`. Returns false if either
   // node refuses the connection, for example because its peer has a new disk.
   bool are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
-  // Returns true if `host` recognizes `peer` as a member, and so may count it towards a quorum. A
-  // member that has lost its data is no longer recognized.
+  // Returns true if `host` may count `peer` towards a quorum. A peer that has lost its data does
+  // not count until `host`'s own member list shows that the peer was added again.
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
   // Call this whenever the node on `host` has handled an event. It updates our copy of the node's
   // member list.

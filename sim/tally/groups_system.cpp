@@ -94,8 +94,8 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     if (request.is_read) {
       message.operation = QueryRequest{.query = std::move(request.bytes)};
     } else {
-      // This request is never sent twice, so a random idempotency key is enough. Let the key expire
-      // after 1 ms to keep snapshots small.
+      // Increments are never forwarded, so this request cannot arrive twice. A random idempotency
+      // key is therefore enough. Let the key expire after 1 ms to keep snapshots small.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),
                                              .command = Bytes::passing(request.bytes)};

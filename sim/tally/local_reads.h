@@ -28,7 +28,7 @@ class TallyHost;
 class Oracles;
 
 // Returns the node in whose process a client runs, or nullopt if the client connects over the
-// network. `lane` is the client's number.
+// network. `lane` identifies one of the client's threads in the recorded history.
 std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params);
 
 class LocalReads {

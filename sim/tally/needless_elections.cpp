@@ -215,7 +215,7 @@ void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, C
 // `ignored` do not count.
 bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node,
                                     uint32_t ignored) const {
-  // Check whether a quorum has been in contact with the leader during the last election timeout.
+  // A follower counts if it has answered a message sent during the last election timeout.
   const Time since = host.clock() - timeout_;
   return host.node().raft().members().quorum_value<bool>([&](NodeId id) {
     const uint64_t number = id.value() - 1;
@@ -256,7 +256,7 @@ void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
 void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
                                         Oracles& oracles) const {
   // The leader may step down if it has lost its quorum. Followers that reported a damaged log in
-  // this term do not count towards the quorum.
+  // this term do not count towards the quorum, because we cannot see when their repair ends.
   if (!is_answered(host, node, /*ignored=*/node.damaged)) return;
   if (has_noted(host, {NoteKind::stepped_down_slow_disk, NoteKind::stepped_down_full_disk,
                        NoteKind::stepped_down_removed})) {
@@ -292,7 +292,8 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
 void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
                                        Oracles& oracles) const {
   // If no quorum has answered within the last election timeout, the leader should have stepped down
-  // by now.
+  // by now. Followers that once reported a damaged log count here, because they may be healthy
+  // again.
   if (!is_answered(host, node, /*ignored=*/0)) {
     oracles.violate("leadership", "a leader leads on although no quorum answers it",
                     fmt::format("{} leads term {}; no quorum has answered anything that it sent "

@@ -73,8 +73,7 @@ class SharedDisk final : private DiskClient {
     // completes. Several Raft groups share this disk, so their tokens could collide. This function
     // remembers `token` and returns a unique replacement.
     DiskToken remember(DiskToken token) {
-      // Remember who started this disk operation and which id (`token`) they gave it. When the
-      // operation completes, we report the result to that caller under that id.
+      // Remember the caller too, so that we can report the result to it.
       whole_.calls_[++whole_.call_count_] = {client_, token};
       return whole_.call_count_;
     }

@@ -117,8 +117,9 @@ std::optional<std::vector<Member>> TallyCluster::next_members(
   std::vector<Member> next = next_step(leader, fault, targets);
   if (next == leader.members().list()) return std::nullopt;
   const TallyHost& host = host_at(leader.number());
-  // A member's directory id identifies its disk, so that a replaced disk can be detected. Some
-  // members still have 0, which means unknown. Fill in their ids from what the leader knows.
+  // A member's directory id identifies its disk, so that a replaced disk can be detected. The
+  // group's original members start with 0, which means unknown. Fill in their ids from what the
+  // leader knows, as a real leader does.
   for (Member& member : next) {
     if (member.directory_id != 0) continue;
     member.directory_id =

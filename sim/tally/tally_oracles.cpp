@@ -76,8 +76,9 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const Media before = std::move(watched.media);
-  // The term and vote that the node is expected to remember: the last ones it saved, or, if disk
-  // damage erased them, the ones from before the damage.
+  // The term and vote that the node must remember, unless it reports them as lost. Normally, these
+  // are the last ones it saved. If disk damage erased them, expect the ones from before the damage,
+  // because a backup may have restored them.
   const HardState& promised = watched.votes_lost ? watched.lost.hard_state : before.hard_state;
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
   // term.
@@ -107,6 +108,7 @@ void TallyOracles::on_start(const TallyHost& host) {
   } else {
     check_kept(host, before);
     // If the node has restarted with all the entries that it had lost, it no longer needs a repair.
+    // This happens when its disk was restored from an intact copy.
     if (watched.repairing && has_entries(host, watched.lost.terms)) {
       watched.repairing = false;
       watched.lost.terms.clear();
@@ -140,7 +142,8 @@ void TallyOracles::check_kept(const TallyHost& host, const Media& before) {
   const uint64_t held = std::min<uint64_t>(before.terms.size(), ledger_.size());
   for (uint64_t i = 1; i <= held; ++i) {
     if (before.terms[i - 1] != ledger_[i - 1].term) continue;
-    // Don't look for entries that were compacted into a snapshot. We verify the snapshot elsewhere.
+    // Don't look for entries that were compacted into a snapshot. check_applied() verifies the
+    // snapshot's state.
     if (LogIndex(i) <= raft.log().base_index()) continue;
     if (LogIndex(i) <= raft.log().last_index() &&
         raft.log().term_at(LogIndex(i)) == before.terms[i - 1]) {
@@ -248,9 +251,8 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
 const TallyOracles::Watched& TallyOracles::watched_as(const Member& member) const {
   const Watched& newest = nodes_[member.id.value() - 1];
   for (const Watched& earlier : newest.earlier) {
-    // Several nodes may have used this node id one after another, so find the right one by the id
-    // of its data directory. An id of 0 stands for the group's original member. That is the oldest
-    // node, which this loop visits first.
+    // A directory id of 0 stands for the group's original member. That is the oldest node, which
+    // this loop visits first.
     if (member.directory_id == 0 || member.directory_id == earlier.directory_id) return earlier;
   }
   return newest;
@@ -405,7 +407,7 @@ void TallyOracles::check_vote_shown(const TallyHost& host, Watched& watched, Ter
 // durable on that node.
 void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
   // A leader normally waits for `to` to catch up before handing over. A leader that is leaving the
-  // group cannot wait, so we exempt it.
+  // group cannot wait, because it steps down as soon as its removal is committed. So we exempt it.
   const Members& members = host.node().raft().members();
   const Member* member = members.find(to);
   if (!members.is_voter(host.id()) || member == nullptr) return;
@@ -435,7 +437,8 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
   const std::optional<SnapshotId>& snapshot = host.node().raft().snapshot();
   if (snapshot && reply.match_index <= snapshot->last.index) {
     // The acknowledged entries are in a snapshot, so check that the disk has a snapshot file that
-    // includes them. A newer snapshot is fine too.
+    // includes them. A newer snapshot is fine too, because the node may have switched to one since
+    // it created the reply.
     const bool is_covered = host.disk().has_media_file(
         [&](const std::string& name) { return snapshot_index(name) >= reply.match_index; });
     if (is_covered) return;
@@ -611,7 +614,8 @@ bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
     // node with the same id. find_in() also compares the id of the data directory, which differs
     // between the two nodes.
     if (members.is_voter(host.id()) && host.find_in(members) != nullptr) return true;
-    // This member list is committed, so all older lists are obsolete. Don't search them.
+    // If the node knew before its current step that this member list is committed, all older lists
+    // are obsolete. Don't search them.
     if (since <= watched.commit_index) break;
   }
   return false;
@@ -665,7 +669,7 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
 // Checks that a quorum has voted for this new leader.
 void TallyOracles::check_elected(const TallyHost& host, const Watched& watched) {
   // Return early if the group still has its original members and disks. In that simple case, it is
-  // enough that no node votes twice, which we check elsewhere.
+  // enough that no node votes twice in one term, which check_vote_shown() checks.
   const bool is_first_group = std::all_of(nodes_.begin(), nodes_.end(),
                                           [](const Watched& each) { return each.earlier.empty(); });
   if (watched.members_at.size() == 1 && is_first_group) return;
@@ -797,9 +801,7 @@ void TallyOracles::check_commit(const TallyHost& host, Watched& watched) {
 void TallyOracles::check_lease(const TallyHost& host) {
   const Node& node = host.node();
   const LogIndex known = node.raft().commit_index();
-  // This leader has just answered a read without asking its followers, relying on its lease. That
-  // is safe only if no newer leader has committed anything. So check that this leader knows of
-  // every committed entry.
+  // A lease is safe only if no newer leader commits anything before the lease ends.
   if (known >= committed_index()) return;
   violate("reads", "a lease has not ended when a newer leader commits",
           fmt::format(

@@ -116,8 +116,8 @@ class TallyOracles final : public Oracles {
     // The virtual time at which the entry was first seen in a log.
     VirtualTime seen_at;
     // Timestamps in the log must not advance faster than the simulated time. But the simulator
-    // sometimes sets a host's clock forward. To allow for that, we store the sum of all such jumps
-    // before this entry.
+    // sometimes sets a host's clock forward. To allow for that, we store the sum of all such jumps,
+    // on all hosts, before this entry was first seen.
     Duration jumped;
   };
   struct Committed {
@@ -167,7 +167,8 @@ class TallyOracles final : public Oracles {
     std::vector<MembersAt> members_at;
     Media media;
     // The last log index that the node's snapshot on disk covers. Entries up to here count as
-    // durable, even if the log on disk lacks them.
+    // durable, even if the log on disk lacks them, because a node stores a snapshot before it
+    // updates its log.
     LogIndex snapshot_index;
     // For each term, the candidate that the node has voted for, as seen in the messages that it
     // sent. The map is kept across restarts, because even a restarted node must not vote twice in
@@ -230,8 +231,8 @@ class TallyOracles final : public Oracles {
   std::vector<Watched> nodes_;
   // For each term, the first node that was seen as its leader. There must never be a second one.
   std::map<Term, NodeId> leaders_;
-  // In Raft, two entries with the same index and term must be identical. To check this, placed_[i -
-  // 1] keeps every entry that any node has ever had at index i.
+  // In Raft, two entries with the same index and term must be identical. To check this,
+  // placed_[i - 1] keeps every entry that any node has ever had at index i.
   std::vector<std::vector<Placed>> placed_;
   // All entries that were committed by any node, in order. All other nodes must commit the same
   // entries. The first element is the entry at index 1.

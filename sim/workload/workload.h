@@ -97,7 +97,8 @@ class Workload {
   virtual void on_commit(const Entry& entry) { static_cast<void>(entry); }
   // The simulator calls this once for each operation that a client has sent, answered or not. Store
   // the result, so that it can be checked after the run. Return the operation's status, for the
-  // statistics.
+  // statistics. This is normally `ending.status`, but can be kRejected if the reply shows a
+  // refusal.
   virtual Operation::Status record(const OperationId& id, const ClientOperation& operation,
                                    Ending ending) = 0;
   // Called once, after the run. Checks the answers to all recorded operations, and reports wrong
@@ -114,16 +115,19 @@ class Workload {
   // ---- Words for the trace
 
   // These functions turn the bytes of a command, query or reply into readable text for the trace.
+  // Commands and queries have the format that request() returns.
   virtual std::string command_text(std::string_view command) const = 0;
   virtual std::string query_text(std::string_view query) const = 0;
   virtual std::string reply_text(std::string_view reply) const = 0;
   // If your clients' requests are missing from the picture that `tallysim report` draws, override
-  // this function and add them to `story`.
+  // this function and add them to `story`. There is no need if judge() stores them in
+  // `result.history`.
   virtual void add_requests_to(Story& story) const { static_cast<void>(story); }
 };
 
 // By default, the simulator tests a built-in state machine. Call this to test `machine` instead,
-// with the commands and queries from `requests`. Both objects must outlive all runs.
+// with the commands and queries from `requests`. The call affects all later runs in this process.
+// Both objects must outlive all runs.
 void set_state_machine(const StateMachine& machine, const SimpleWorkload& requests);
 
 // Creates the object that generates the clients' requests and checks the answers. Its type depends

@@ -36,8 +36,10 @@ class Cluster {
   // Called each time that the host's node has run, to check that the node has broken no rule.
   virtual void after_step(Host& host) = 0;
 
-  // ---- Membership changes. Two kinds of injected fault cause them: CHANGE_MEMBERS picks a new set
-  // of voters, and NEW_DISK replaces a node with a new, empty one.
+  // ---- Membership changes
+  //
+  // Two kinds of injected fault cause them: CHANGE_MEMBERS picks a new set of voters, and NEW_DISK
+  // replaces a node with a new, empty one.
 
   // Returns the list of members that `leader` should switch to next, or nullopt if the membership
   // change is complete. A change takes several steps, so this is called repeatedly. `fault`
@@ -68,7 +70,7 @@ class Cluster {
   // checker, which verifies them.
   virtual void finish_local_reads() {}
   // Creates a read request from a client on `host` to the node in the same process. Returns nullopt
-  // if local reads are turned off.
+  // if local reads have been stopped, or if the system has none.
   virtual std::optional<Envelope> begin_local_read(const Host& /*host*/) { return std::nullopt; }
 };
 

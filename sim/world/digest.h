@@ -29,7 +29,7 @@ class Digest {
   // and is used to compare two runs.
   static constexpr uint64_t kCheckpointInterval = 64;
   // After each event, we save a 16-bit hash of the run, called a mark. Comparing the marks of two
-  // runs shows where they diverge. To save memory, we keep only this many.
+  // runs shows where they diverge. To save memory, we stop saving marks after this many events.
   static constexpr size_t kMarkCountMax = 100'000;
 
   // Adds `word` to the hash. This runs dozens of times per event, so the formula is kept cheap. The

@@ -506,7 +506,7 @@ bool FaultRunner::holds_down(size_t position, uint32_t number) const {
 }
 
 // Configures the host's disk according to all active faults. If several faults limit its speed or
-// space, the strictest limit wins.
+// space, the strictest limit wins. A fault that crashes the node or fails a sync acts only once.
 void FaultRunner::set_disk_faults(Host& host) {
   Host::DiskFaults faults;
   Host::CrashPoints points;
@@ -574,11 +574,10 @@ void FaultRunner::after_node_end(Host& host, Host::End end) {
     count_fired(position);
     if (fault.has_ordinal()) env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
-  // If the node has shut itself down, for example after a disk error, schedule a restart. We cannot
-  // count on any other code to restart it.
+  // If the node has shut itself down, for example after a disk error, schedule a restart. Normally,
+  // the node restarts when the fault ends, but the fault may be over already.
   if (end == Host::End::kStopped) {
-    // Try to restart the node now. The attempt does nothing if a fault still requires the node to
-    // stay down.
+    // This event does nothing if a fault still requires the node to stay down.
     env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
   set_disk_faults(host);

@@ -198,8 +198,8 @@ void Host::set_deadline(Time deadline) {
 // Makes sure that a timer event is scheduled at or before the node's deadline.
 void Host::rearm() {
   if (deadline_ == kNever) return;
-  // The next line needs a slow division. We can skip it if a timer is already set to fire before
-  // the deadline, because no new timer is needed then.
+  // first_at_or_after() needs a slow division. We can skip it if a timer is already set to fire
+  // before the deadline, because no new timer is needed then.
   if (timer_at_ != VirtualTime::max() && local(timer_at_) < deadline_) return;
   const VirtualTime at = std::max(first_at_or_after(deadline_), env_.queue.now());
   // Nodes postpone their deadlines all the time, and a new timer event for each change would flood

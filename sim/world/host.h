@@ -118,7 +118,7 @@ class Host : public tally::Clock, private SimDiskHost {
   // become a voter. Until then, the node does not count towards a quorum.
   virtual bool is_replaced() const { return false; }
   // Looks up this node in `members`, and returns null if it is not there. By default, a matching id
-  // is enough. A subclass that reuses node ids must override this with a stricter check.
+  // is enough. A subclass may be stricter: in Tally, a node with a new disk is a different member.
   virtual const Member* find_in(const Members& members) const { return members.find(id()); }
   // Returns true if this host has a node, and that node is not waiting for the leader to repair its
   // damaged log. Only such nodes can form a quorum.
@@ -126,8 +126,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Says when the simulator should crash this host. A crash can happen before a disk write, after a
   // write, before a sync, or after a sync. The enum DiskPoint names these four moments.
   struct CrashPoints {
-    // There is one flag for each of four moments: before and after a write, and before and after a
-    // sync. If a flag is set, the host crashes at the next such moment.
+    // There is one flag for each DiskPoint. If a flag is set, the host crashes at the next such
+    // moment.
     std::array<bool, 4> next{};
     // The host counts its disk writes and syncs over the whole run. It crashes when a count reaches
     // a number listed here. For example, ordinals[kBeforeSync] = {3} means "crash just before the
@@ -143,7 +143,8 @@ class Host : public tally::Clock, private SimDiskHost {
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
   // Each function below passes an event to the node. It returns true only if the node ran during
-  // the call and is still alive. In that case, last_notes() says what the node did.
+  // the call and is still alive. In that case, last_notes() says what the node did. The node may
+  // also handle the event later, together with others.
 
   bool on_deliver(Packet&& packet);
   bool on_timer(uint64_t generation);
@@ -218,7 +219,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // in the trace.
   virtual const std::vector<Note>& last_notes() const = 0;
   // The trace has lines such as "its timer went off -> became candidate". `causes` is the text
-  // before the arrow. This function returns the text after the arrow.
+  // before the arrow. This function returns the text after the arrow, which need not repeat
+  // `causes`.
   virtual std::string step_text(const std::string& causes) const = 0;
 
   // Returns the current time on this host's own clock, which may be wrong.
@@ -284,13 +286,13 @@ class Host : public tally::Clock, private SimDiskHost {
   State state_ = State::kDown;
   uint64_t start_count_ = 0;
   // The seed for this host's random choices, such as disk delays. It can change during a run, so do
-  // not derive permanent ids from it.
+  // not derive permanent ids from it. Use HostEnv::seed for those.
   uint64_t seed_;
 
   // The time at which the node's timer should expire, on this host's own clock.
   Time deadline_ = kNever;
-  // When this host's timer will fire, in simulated time. VirtualTime::max() if the timer is not
-  // set.
+  // When the scheduled timer event will fire, in simulated time. This can be before the node's
+  // deadline. VirtualTime::max() if no event is scheduled.
   VirtualTime timer_at_ = VirtualTime::max();
   // The serial number of the newest timer event. Resetting the timer can leave old events in the
   // queue, so the host ignores any timer event with a different number.

@@ -164,7 +164,7 @@ void LivenessPhase::next_goal() {
 }
 
 // The faults are over, so the nodes should be able to commit again. To test this, a client asks
-// them to increment a counter.
+// them to execute one command, such as incrementing a counter.
 void LivenessPhase::ask_for_increment() {
   std::vector<NodeId> nodes;
   for (const uint32_t number : healed_) nodes.push_back(env_.hosts[number]->id());

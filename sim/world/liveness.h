@@ -74,8 +74,8 @@ class LivenessPhase {
   // Returns true if the cluster is stuck through no fault of its own, for example because too few
   // undamaged nodes remain to elect a leader.
   bool is_excused() const { return excused_; }
-  // Returns the running host that has applied the most log entries. Its state is the newest, so we
-  // check the clients' answers against it.
+  // Returns the healed host that has applied the most log entries. The others may lag behind, so we
+  // check the clients' answers against its state.
   const Host& most_applied() const;
 
  private:
@@ -120,8 +120,8 @@ class LivenessPhase {
   // growing. The simulator therefore measures progress only on the entries that already existed
   // when it began to wait. This is the index of the last of these entries.
   LogIndex work_end_;
-  // The highest result of work_done() so far. We compare each new result with it, to see whether
-  // the nodes are still making progress.
+  // The highest result of work_done() during the current wait. We compare each new result with it,
+  // to see whether the nodes are still making progress.
   uint64_t work_done_ = 0;
   // For each host, the highest-numbered snapshot piece that it has received. Receiving further
   // pieces counts as progress, so that a long snapshot transfer does not fail the run.
@@ -131,8 +131,8 @@ class LivenessPhase {
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // The time at which all nodes first had equal logs after the faults, or nullopt if that has not
-  // happened yet.
+  // The time at which all healed nodes first had the same log and state, or nullopt if that has not
+  // happened yet. A voter with a higher priority then has a limited time to become the leader.
   std::optional<VirtualTime> equal_since_;
 };
 

@@ -239,7 +239,8 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
   // Remember if the node answered a read ("get") itself. It does not count if the node only
-  // forwarded the leader's answer.
+  // forwarded the leader's answer. In that case, `causes` lists that answer, with a text like "to
+  // get c0".
   node.read |=
       request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
 }

@@ -95,7 +95,8 @@ class Narrator {
   void client_receives(VirtualTime at, const Packet& packet, Duration late_by);
 
   // Writes one trace line about `who`, such as "client 0". Set `noise` if the line reports a random
-  // message loss. Pass any events that the line reports, such as `became_leader`, in `notes`.
+  // message loss. `tallysim explain` then treats it as a possible cause of a failure. Pass any
+  // events that the line reports, such as `became_leader`, in `notes`.
   void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
             std::vector<NoteKind> notes = {});
 

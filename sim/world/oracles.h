@@ -32,7 +32,8 @@ struct Violation {
   // checks certain rules.
   std::string oracle;
   // The kind of failure, such as "a leader replaced an entry of its log". It contains no names or
-  // numbers, so that we can recognize the same failure in other runs.
+  // numbers, so that we can recognize the same failure in other runs. Two failures are the same if
+  // both `oracle` and `clause` are equal.
   std::string clause;
   // A description of the violation, with names and numbers.
   std::string message;

@@ -396,8 +396,8 @@ void SimClients::check_expired(SimClient& client, const SessionId& own_session, 
   // If the client has lost its session without asking to close it, verify that the session has
   // really expired.
   if (!left && client.client->session() != own_session) oracles_.on_expired(own_session, index);
-  // If a node has failed an operation with "session expired", verify that the operation's session
-  // has really expired.
+  // A command that must survive a restart of the client uses a separate session. If a node has
+  // failed such a command with "session expired", verify that this session has really expired.
   for (const Client::Done& done : client.client->dones()) {
     if (done.reason != Reason::kExpired) continue;
     const SessionId& session = client.lanes[done.operation_id].numbered.session;

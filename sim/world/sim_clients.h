@@ -29,7 +29,8 @@ class Oracles;
 // these threads lanes. This is the maximum number per client.
 inline constexpr uint64_t kLanesPerClient = 16;
 // Returns the client that owns a lane (a simulated client thread). Lanes 1 to 16 belong to client
-// 0, lanes 17 to 32 to client 1, and so on.
+// 0, lanes 17 to 32 to client 1, and so on. In the recorded history, an operation's `client` field
+// holds a lane number.
 inline uint32_t client_of_lane(uint64_t number) {
   return static_cast<uint32_t>((number - 1) / kLanesPerClient);
 }
@@ -136,15 +137,16 @@ class SimClients {
   struct SimClient {
     std::optional<Client> client;
     std::vector<Lane> lanes;
-    // The client's newest request. The simulator sometimes reuses its sequence number for a
-    // different command, to test that the nodes reject this.
+    // The newest request in the client's own session (not in `kept_session`). The simulator
+    // sometimes reuses its sequence number for a different command, to test that the nodes reject
+    // this.
     ExecuteRequest newest;
     // To test the nodes, the client sometimes breaks the rules and sends a new command with its
     // previous sequence number (ClientOperation::REUSED). It does this at most once per sequence
     // number. This flag is true if it has already done so for the latest number.
     bool newest_reused = false;
     // The session that the client keeps across a simulated restart, so that it can retry its
-    // command safely. Its `number` is 0 until it is opened.
+    // command safely. Its `number` is 0 while it is not open.
     SessionId kept_session;
     // The next unused sequence number in `kept_session`. The client keeps it across restarts, so
     // that it never uses a number twice.

@@ -218,8 +218,8 @@ bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskSta
   if (frozen_) return false;
   host_.disk_point(is_sync(call) ? DiskPoint::kBeforeSync : DiskPoint::kBeforeWrite, name);
   if (frozen_) return false;
-  // Count the disk calls on each file (and on the directory), so that a test can choose exactly
-  // which call fails.
+  // Give the call a serial number. Each file numbers its own calls. `slot` is kNone if the file is
+  // missing, or if the call acts on the directory, as a rename does.
   const uint64_t key = slot == kNone ? 0 : files_[slot].key;
   const uint64_t ordinal = slot == kNone ? directory_ordinal_++ : files_[slot].ordinal++;
   // Give the simulator a chance to inject an error into this disk call.

@@ -327,7 +327,7 @@ class SimDisk final : public Disk {
     uint32_t first_op = kNone;
     uint32_t last_op = kNone;
   };
-  // A directory entry, which maps a name to a file.
+  // A directory entry, which maps a name to a file. `file` is a position in files_.
   struct Name {
     std::string name;
     uint32_t file = kNone;
@@ -355,8 +355,8 @@ class SimDisk final : public Disk {
     // calls and for the free list.
     uint32_t next = kNone;
     DiskToken token = 0;
-    // This is 0 for the first call on a file (or directory), 1 for the second, and so on. It seeds
-    // the random choice of how long the call takes.
+    // The serial number of this call among the calls on its file (or directory). It seeds the
+    // random choice of how long the call takes.
     uint64_t ordinal = 0;
     // For a read: the buffer for the result, and the range to read.
     std::string* out = nullptr;

@@ -306,7 +306,7 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
   // We may have just erased the file's newest write, so `newest_offset` is no longer reliable.
-  // Reset it to 0, which is always safe.
+  // Reset it to 0, which protects the whole file from simulated damage until it is written again.
   files_[slot].newest_offset = 0;
 }
 

@@ -138,9 +138,9 @@ class SimNetwork {
   void reset(uint32_t from, uint32_t to);
   bool is_cut(uint32_t from, uint32_t to) const { return link(from, to).cuts > 0; }
 
-  // A test can tell the network to lose, delay or duplicate certain messages. For example: "lose
-  // the next 3 heartbeats from node 1 to node 2". This struct holds one such rule while it is
-  // active.
+  // A fault of kind MESSAGES tells the network to lose, delay or duplicate certain messages. For
+  // example: "lose the next 3 heartbeats from node 1 to node 2". This struct holds one such rule
+  // while it is active.
   struct Strike {
     // The position of the fault in the plan.
     uint64_t id = 0;
@@ -168,14 +168,13 @@ class SimNetwork {
     // The name of the message type.
     std::string what;
   };
-  // A Strike is a rule for disturbing messages, such as "lose the next three heartbeats from node 1
-  // to node 2". This function activates the rule. If several rules match a message, only the one
-  // that was activated first applies.
+  // Activates a rule for disturbing messages. If several rules match a message, only the one that
+  // was activated first applies.
   void strike(Strike strike) { strikes_.push_back(std::move(strike)); }
   void end_strike(uint64_t id);
   bool has_struck() const { return !struck_.empty(); }
-  // Returns the list of messages that injected faults have lost, delayed or duplicated, and clears
-  // the list.
+  // Returns the list of messages that the rules given to strike() have lost, delayed or duplicated,
+  // and clears the list.
   std::vector<Struck> take_struck() { return std::exchange(struck_, {}); }
 
   // Makes the network reliable for the rest of the run: ends all faults, and stops losing,
@@ -201,8 +200,9 @@ class SimNetwork {
   // How many messages the network has corrupted on purpose, to test whether the receivers notice
   // it.
   uint64_t corrupted_count() const { return corrupted_count_; }
-  // Returns the messages that the network has randomly lost, delayed, duplicated or corrupted.
-  // Losses caused by partitions or overload are not included.
+  // Returns the messages that the network has lost, delayed, duplicated or corrupted, at random or
+  // because of force(). The effects of overload and of planned faults, such as partitions, are not
+  // included.
   const std::vector<Noise>& noise() const { return noise_; }
   // Converts `noise` (for example, a random message loss) to its protobuf form, so that it can be
   // saved and replayed.
@@ -235,8 +235,8 @@ class SimNetwork {
     uint64_t epoch = 0;
     // How many active faults cut this link. The link carries messages only if this is 0.
     int cuts = 0;
-    // The number of active "hard" cuts of this link. An ordinary cut drops only new messages. A
-    // hard cut also drops the messages that are already in flight.
+    // The number of active "hard" cuts of this link. Every cut drops new messages. A hard cut also
+    // drops the messages that are already in flight.
     int hard_cuts = 0;
     Duration slow_by{0};
     // Some messages must arrive in the order in which they were sent. This is the arrival time of

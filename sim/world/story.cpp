@@ -130,8 +130,8 @@ void Story::see_log(const Host& host) {
   const NodeStatus status = host.status();
   std::vector<Term>& terms = log_terms_[host.number()];
   terms.resize(status.last_index.value());
-  // Find where the new entries begin. A Raft log changes only at its end, so go backwards until we
-  // reach an entry that we have seen before.
+  // Find where the new entries begin. Go backwards until we reach an entry with the same term as
+  // last time. By Raft's Log Matching Property, the log is unchanged up to that entry.
   LogIndex known = status.last_index;
   while (known > status.base_index && terms[known.value() - 1] != host.term_at(known)) {
     known = known - 1;

@@ -42,7 +42,7 @@ class Story {
     std::string who;
     std::string text;
     // True if this line is about a fault, such as a crash, or about a message that was lost at
-    // random.
+    // random. `tallysim explain` leaves out most of what happened before the first such line.
     bool is_fault = false;
     // The node's actions that this trace line reports, such as NoteKind::became_leader. Empty if
     // the line reports none.

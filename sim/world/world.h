@@ -69,8 +69,8 @@ struct RunSpec {
 
   // The remaining fields only affect what is reported about the run, and not what happens in it.
 
-  // The name of the scenario on which this run is based, or empty if there is none. Scenarios are
-  // the files in scenarios/.
+  // If this run is a random variation of a scenario, this is the scenario's name. Empty for all
+  // other runs. Scenarios are the files in scenarios/.
   std::string begins_like;
   // If true, the run records which event led to which other event, and World::story() returns this
   // record after the run.
@@ -194,7 +194,7 @@ class World {
   void fill_counts();
   bool over() const { return phase_ == Phase::kDone || oracles_.violation().has_value(); }
 
-  // ---- world_trail.cpp: logs the run's events to a file, for comparison with another run
+  // ---- world_trail.cpp: writes hashes of the run to a file, for comparison with another run
   std::string describe(const Event& event) const;
   void print_trail();
 

@@ -9,7 +9,7 @@ void World::judge() {
   clients_.finish();
   cluster_->finish_local_reads();
   if (story_ != nullptr) workload_->add_requests_to(*story_);
-  // The run has already failed, so workload_->judge() skips its checks. We still call it because it
+  // If the run has already failed, workload_->judge() skips its checks. We still call it because it
   // also saves the clients' operations in `result_`, which helps to debug the failure.
   if (oracles_.violation()) return workload_->judge(nullptr, oracles_, result_);
   const Host& host = liveness_.most_applied();
@@ -25,7 +25,7 @@ void World::judge_vacuity() {
   uint64_t fired = 0;
   for (const uint64_t count : faults_.fired()) fired += count;
   // These counts include not only the clients' requests, but also one health check that the
-  // simulator sends at the end of the run.
+  // simulator sends at the end of the run. So we require at least two answers.
   const SimClients::Counts& counts = clients_.counts();
   if (result_.committed_count == 0 && cluster_->has_status()) {
     result_.reason = "nothing was committed in the safety phase";

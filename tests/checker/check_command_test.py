@@ -157,7 +157,7 @@ class Verdicts(unittest.TestCase):
                 operations = both_signs if counter_number % 2 else AMBIGUOUS
                 # The checker examines counters in parallel. If many counters have errors, its
                 # report could depend on which thread is fastest. To test that it does not, add
-                # errors to many counters.
+                # errors to many counters. Exit code 1 means a wrong answer, and 17 is arbitrary.
                 if exit_code == 1 and counter_number >= 17:
                     operations = STALE if counter_number % 3 else both_signs[:3]
                 if exit_code == 4 and counter_number % 5 == 3:
@@ -206,8 +206,7 @@ class Verdicts(unittest.TestCase):
     def test_every_unknown_says_why(self):
         # Build a history that is hard enough to make the checker give up.
         chain = [unknown(10 * i + k, 1, 0, 2 ** k, upper=10**9) for i in range(9) for k in range(9)]
-        # This test needs a history that is too hard for the checker. Rejected increments are
-        # expensive to verify, so add 30 of them.
+        # Rejected increments are expensive to verify, so add 30 of them.
         for j in range(30):
             chain += [operation(1000 + j, 1, 5, 10 + 2 * j, delta=10**9 - 400 - 37 * j, upper=10**9,
                                 status="rejected", reason="bounds"),

@@ -239,8 +239,8 @@ TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   for (size_t i = 0; i < history.size(); ++i) history[i].client = i;
   const CheckResult result = check_history(history, {});
   EXPECT_EQ(result.verdict, Verdict::kOk) << result.reason;
-  // Check that the search was short. The checker must not start a new search for each of the 200
-  // rejected increments.
+  // Check that the search was short. A counter value that is high enough to reject the smallest of
+  // the 200 increments rejects them all. So the checker has to find only one such value.
   EXPECT_LT(result.states_visited, 1000u);
 }
 
@@ -261,7 +261,8 @@ TEST(CheckerHandMade, AViolationComesDownToWhatContradicts) {
   const CheckResult late = check_history(forced, {});
   EXPECT_EQ(late.verdict, Verdict::kViolation);
   // This flag means "the reported operations are enough to prove the bug". Here they are not,
-  // because the report contains only the rejected increment.
+  // because the report contains only the rejected increment. That rejection would be correct if the
+  // counter were 5.
   EXPECT_FALSE(late.culprits_contradict) << late.reason;
   // The four increments before the get leave the counter at 11, but the get returns 4. So the
   // checker must blame the get.

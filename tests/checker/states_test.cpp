@@ -36,7 +36,8 @@ class CheckerStates : public testing::Test {
     next_.clear();
     space_.make_start(direct_);
     // The tests need two different search states in which the counter is 0. `direct_` is the
-    // initial state. To get `detour_`, copy it and apply +1 and -1.
+    // initial state. To get `detour_`, copy it and apply +1 and -1. Each expand_closure() adds the
+    // possible next states, and keep_from() keeps one of them.
     detour_ = direct_;
     space_.expand_closure(detour_, 0);
     keep_from(detour_, 1, kClassCount);
@@ -54,8 +55,7 @@ class CheckerStates : public testing::Test {
   // The state in which the checker's search starts: the counter is 0, and no increment has been
   // applied.
   Layer direct_;
-  // The tests need two different search states in which the counter is 0. One is the initial state.
-  // This is the other, reached by adding 1 and subtracting 1.
+  // Another search state in which the counter is 0, reached by adding 1 and subtracting 1.
   Layer detour_;
   Layer next_;
 };

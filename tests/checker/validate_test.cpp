@@ -52,7 +52,8 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) is open");
   // A client may start an operation at the very moment at which its previous one ends (here, time
-  // 0). This does not count as an overlap.
+  // 0). This does not count as an overlap. So operation 1 may have come before operation 0, which
+  // never returns.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");
@@ -147,8 +148,8 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // The verifier can track only one counter at a time. So it must reject an order that mixes
-  // counters, or it would miss this wrong value.
+  // Let the get wrongly return 0. The verifier starts from 0 whenever the counter changes. So it
+  // would miss this wrong value if it accepted the order below.
   history_[1].value = 0;
   expect_wrong({0, 3, 1}, "do not stand together");
 }

@@ -136,8 +136,9 @@ def test_a_key_counts_once():
         said = json.loads(cluster.ctl("--json", *outcome, "order-4712", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
 
-        # Let an idempotency key expire. The cluster then forgets that the increment was applied, so
-        # `tallyctl outcome` must say "unknown", not "never applied".
+        # Let an idempotency key expire. It is valid for one second, and is deleted one second
+        # later. The cluster then forgets that the increment was applied, so `tallyctl outcome` must
+        # say "unknown", not "never applied".
         cluster.ctl("inc", "other", "--once", "short", "--for", "1s")
         time.sleep(2.5)
         said = cluster.ctl("outcome", "other", "--once", "short", code=4).stdout
@@ -371,8 +372,8 @@ def test_a_damaged_node_meets_a_replaced_leader():
         cluster.join(1)
         cluster.ctl("members", "replace", "1", f"1={cluster.address(1)}")
         cluster.ctl("transfer", "1")
-        # Restart node 5 with a damaged log. It must follow the new leader, although that leader
-        # joined the cluster while node 5 was down.
+        # Restart node 5 with a damaged log. Only the leader can repair it, but node 5 does not know
+        # the new leader. The other nodes must tell node 5 about it.
         cluster.start(5)
         wait_for(lambda: "follows n1" in cluster.log(5).partition("damaged")[2],
                  "the damaged node 5 follows node 1")
@@ -490,8 +491,7 @@ def test_a_new_disk_gets_no_vote_from_a_stranger():
         cluster.kill(2)
         shutil.rmtree(cluster.data(2))
         cluster.join(2)
-        # Node 2 has lost its disk, and node 3 is brand new. They must not elect a leader, because
-        # the committed data would then be lost.
+        # Node 3 is brand new, so it does not know that node 2 once had data.
         cluster.start(3)
         time.sleep(3)
         expect(cluster.leader() is None, "two nodes without data have elected a leader")
@@ -897,7 +897,8 @@ def test_a_full_disk_frees_what_it_can():
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
             # Write 140,000 entries, which fill several log files. The node will later have to
-            # delete these files to recover from a full disk.
+            # delete these files to recover from a full disk. One file is not enough, because the
+            # first freed blocks only refill the file system's reserve for root.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
             # Do not fill the disk while the node is still preparing its next log file (wal-*.new).
             # On a full disk, the node would delete the unfinished file, and the disk would have
@@ -921,8 +922,8 @@ def test_a_full_disk_frees_what_it_can():
             expect(code == 503 and words in text, f"{code} {text}")
             refused = cluster.ctl("--timeout-ms", "1000", "inc", "hits", code=3).stderr
             expect("disk_full" in refused, refused)
-            # Free just enough disk space for a snapshot. The node must free the rest itself, by
-            # deleting the log files that the snapshot replaces.
+            # Free enough disk space for a snapshot, but not for a new log file. The node must free
+            # the rest itself, by deleting the log files that the snapshot replaces.
             os.truncate(filler, filler.stat().st_size - (300 << 10))
             # Normally, the node keeps up to 16 MiB of log entries that a snapshot already covers
             # (kept_log_bytes). On a full disk, it must delete them anyway.
@@ -1236,15 +1237,15 @@ def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
         cluster.start(3)
         cluster.ctl("inc", "hits")
         cluster.wait_equal()
-        # Each node remembers how long its peers' logs are, to notice when a peer loses entries.
-        # Saving this on disk takes a few seconds. Wait for that before killing node 2.
+        # Node 3 reported the length of its log when it connected. Node 2 saves this length on disk
+        # within a few seconds. Wait for that before killing node 2.
         time.sleep(3.5)
         cluster.kill(2)
         cluster.ctl("inc", "hits")
         cluster.kill(1)
         cluster.kill(3)
-        # Replace node 3's data with the old copy. Node 2 must notice that node 3's log has become
-        # shorter, without help from node 1, which stays down.
+        # Replace node 3's data with the old copy. Node 1 stays down, so only node 2 can tell node 3
+        # that it has lost log entries.
         shutil.rmtree(cluster.data(3))
         shutil.copytree(cluster.home / "copy", cluster.data(3))
         cluster.start(2)
@@ -1560,7 +1561,8 @@ def test_a_read_without_a_majority_fails_fast():
 def test_dev_cluster():
     """Tests the commands of `./dev cluster` in the way in which README.md describes them."""
     # Choose a random base port, so high that the cluster's ports are unlikely to clash with those
-    # of other tests or the operating system.
+    # of other tests or the operating system. tools/dev/cluster.py derives the ports from `base`.
+    # They must all lie above 61,000.
     base = random.SystemRandom().randrange(62_800, 64_400)
     with tempfile.TemporaryDirectory() as home:
         environment = dict(os.environ, TALLY_CLUSTER_DIR=home, TALLY_CLUSTER_PORT=str(base))
@@ -1764,10 +1766,9 @@ def test_one_foreign_address_does_not_decide():
 
         # This proxy delivers the increment, but breaks the connection before the answer gets back.
         wall = LastWords(good.ports[1], frames=0)
-        # Give the client two addresses. The first is the proxy, which delivers the increment but
-        # drops the answer. The second is a node of a different cluster, which refuses the client.
-        # So the client cannot find out whether the increment was applied, and must report
-        # "unknown".
+        # Give the client two addresses. The first is the proxy. The second is a node of a different
+        # cluster, which refuses the client. So the client cannot find out whether the increment was
+        # applied, and must report "unknown".
         peers = f"1=127.0.0.1:{wall.port},2={foreign.address(1)}"
         began = time.monotonic()
         done = good.ctl("--timeout-ms", "1500", "--json", "inc", "hits", peers=peers, code=4)

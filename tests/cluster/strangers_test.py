@@ -342,7 +342,8 @@ def test_a_few_addresses_cannot_take_all_keys():
         expect("keys_full" in said, said)
         cluster.wait_equal()
         # The cluster has refused the increment for lack of space. Asking what happened to that
-        # increment must still work.
+        # increment must still work. This needs space too: `tallyctl outcome` stores the key, so
+        # that a delayed increment with this key cannot be applied later.
         said = json.loads(cluster.ctl("--json", "outcome", "hits", "--once", "lost", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
         cluster.wait_equal()  # every node checks the limits with its own copy of the keys
@@ -526,8 +527,9 @@ def test_a_forged_entry_is_reported_and_repaired():
                 time.sleep(0.1)
         cluster.heal()
 
-        # After our attack, one follower's log conflicts with the leader's. `tallyctl status` must
-        # warn about this follower within 20 seconds, and say how to fix it.
+        # The victim has committed the forged entry, which conflicts with the leader's log. So it
+        # now ignores the leader. `tallyctl status` must warn about the victim within 20 seconds,
+        # and say how to fix it.
         said = ""
         until = time.monotonic() + 20
         while f"node {victim}: ignores node" not in said:

@@ -140,16 +140,16 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
   expect_open();
 }
 
-// The client must not retry when the server's table of idempotency keys is full, because the table
-// may stay full for days.
+// The client must not retry when the leader says that its table of idempotency keys is full,
+// because the table may stay full for days.
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
   // Reply with the error "too many idempotency keys" and the outcome "unknown". A real follower
   // sends this combination when the leader refuses a forwarded request.
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
-  // The leader has no room for another idempotency key. This may not change for days. So the client
-  // must stop retrying, and return the error to its caller.
+  // The answer has a log index (7), so it comes from the leader, and is not the guess of an
+  // outdated follower. So the client must stop retrying, and return the error to its caller.
   expect_done(1, Outcome::kUnknown, Reason::kKeysFull);
 }
 

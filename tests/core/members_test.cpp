@@ -58,7 +58,7 @@ TEST(Members, ANodeThatLostItsDataIsNotTheSameNode) {
 }
 
 // A peer may tell us about members that we do not know yet. It must not be able to remove or
-// replace members, because it might be lying.
+// replace the members that our own log lists, because it might be lying.
 TEST(MemberLists, AReportOnlyAddsNodes) {
   MemberLists lists;
   lists.set_own({LogIndex(5), {{.id = NodeId(1)}, {.id = NodeId(2), .directory_id = 22}}});
@@ -389,8 +389,9 @@ TEST_F(RaftMembers, ARemovedVoterCanLeadUntilTheChangeIsCommitted) {
   // Node 1 restarts before node 2 has the second entry.
   group.drop(1, 2);
   group.restart(1);
-  // Check that the restart does not leave the group stuck. Node 1 must finish the interrupted
-  // membership change, so that node 2, the only remaining voter, becomes leader.
+  // Check that the restart does not leave the group stuck. Node 2 cannot be elected yet, because
+  // its log is shorter than node 1's. So node 1 must lead once more and finish the change. Then
+  // node 2, the only remaining voter, becomes leader.
   group.run(10s);
   EXPECT_EQ(group.leader(), 2u);
   EXPECT_EQ(members(2), Members(members_of({-1, 2})));
@@ -467,7 +468,8 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   next.run(500ms);
   EXPECT_EQ(next.raft(5).members(), Members(members_of({3, 4, 5})));
   // Replication must work normally again: the newly added node 5 must have the same log as the
-  // leader, node 3.
+  // leader, node 3. Node 5 would refuse the entries from form_new_group() if they broke the rules
+  // for changing members.
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
   // Node 3 has formed a new group without node 1, which was believed to be dead. Now node 1 comes

@@ -517,7 +517,8 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
   expect_answer(4, Outcome::kNotApplied, Reason::kKeysFull);
   // The follower's table of idempotency keys is full. Old keys are cleaned up only when the log
-  // grows. So the follower must send the leader a dummy request, which adds a log entry.
+  // grows. So the follower must send the leader a dummy request, which adds a log entry. It asks to
+  // close a session that does not exist.
   const auto* forwarded = last_to<ClientRequest>(2);
   ASSERT_NE(forwarded, nullptr);
   EXPECT_TRUE(std::holds_alternative<CloseSessionRequest>(forwarded->operation));
@@ -655,8 +656,7 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
     keep_leading();
     if (storage_.in_flight_) sync();
     // After ten idle heartbeats, the node must add one empty write to its log, as proof that the
-    // previous write was completed. Without this proof, a restart would mistake damaged data for an
-    // unfinished write, and silently drop it.
+    // previous write was completed.
     EXPECT_EQ(count(), i < 9 ? 1u : 2u) << i;
   }
   EXPECT_TRUE(storage_.writes_.back().entries.empty());
@@ -664,7 +664,7 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
 }
 
 // A node with a damaged log must not vote or count towards commits until it has recovered all
-// previously committed entries.
+// entries that were committed when its repair began.
 TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};
@@ -1201,8 +1201,9 @@ TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
     const uint64_t passed = last_to<ClientRequest>(3)->request_id;
     receive(3,
             ClientResponse{.request_id = passed, .outcome = Outcome::kRejected, .reason = reason});
-    // Expect "rejected" if the counter would go out of bounds (kRefused). Expect "unknown" for the
-    // other errors, because they do not prove that the increment was never executed.
+    // Expect "rejected" if the counter would go out of bounds (kRefused). The session stores this
+    // answer, so a duplicate of the request fails too. Expect "unknown" for the other errors,
+    // because they do not prove that the increment was never executed.
     const bool of_request = reason == Reason::kRefused;
     expect_answer(id, of_request ? Outcome::kRejected : Outcome::kUnknown, reason);
   }

@@ -765,8 +765,9 @@ TEST_F(RaftPaper, AReadDoesNotCountAnswersFromBeforeIt) {
   EXPECT_FALSE(three.read_ready(read).has_value());
 }
 
-// Before it answers a read, a leader checks with a heartbeat that it still leads. Replies to
-// heartbeats from an earlier term must not count.
+// Before it answers a read, a leader checks with a heartbeat that it still leads. Heartbeat numbers
+// start again in every term, so a reply to a heartbeat from an earlier term can look current. Such
+// a reply must not count.
 TEST_F(RaftPaper, AReadIsNotConfirmedByAnswersToAnEarlierLeadership) {
   three.elect(1);
   three.read(1);
@@ -1032,7 +1033,8 @@ TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   cluster.elect(1);
   cluster.step(1, {Transfer{NodeId(2)}});
   // Make the transfer fail by dropping the message to node 2. The leader cannot tell a lost message
-  // from a slow one, so it must assume that node 2 may still take over at any moment.
+  // from a slow one, so it must assume that node 2 may still take over at any moment. Node 2 would
+  // then commit writes without waiting for the lease to end.
   cluster.drop(1, 2);
   cluster.run(1100ms);
   ASSERT_EQ(cluster.leader(), 1u);

@@ -81,8 +81,8 @@ TEST(Records, RefusesCommandsForRecordsThatHaveChanged) {
   EXPECT_EQ(execute(records, "merge hosts a@1 env=qa"), "version=3 count=1");
   EXPECT_EQ(execute(records, "delete hosts a@1"),
             "refused: the record 'a' was changed after version 1: it has version 3");
-  // Remember the hash of the data, so that we can check that the next command, which is refused,
-  // deletes nothing.
+  // The next command deletes all records ("{}"), but only if none has changed since version 2
+  // ("@2"). Record `a` has changed, so even `b` must stay. The hash shows that nothing is deleted.
   const uint64_t hash = records.hash();
   EXPECT_EQ(execute(records, "delete hosts {}@2"),
             "refused: the record 'a' was changed after version 2: it has version 3");

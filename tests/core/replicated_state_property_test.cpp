@@ -24,9 +24,9 @@ struct Step {
   uint64_t count_max = 0;  // for kOpen and kAddOnce
   uint64_t key = 0;        // only for kAddOnce
   uint64_t origin = 0;     // only for kAddOnce
-  // The arguments of the command. We generate commands before the test runs, so we cannot know any
-  // session ids. Instead, `request.session` = 0 means "the newest session", 1 means "the second
-  // newest", and so on.
+  // The arguments for kAdd, kClose and kAddOnce. We generate commands before the test runs, so we
+  // cannot know any session ids. Instead, `request.session` = 0 means "the newest session", 1 means
+  // "the second newest", and so on.
   SessionIncrement request;
 };
 
@@ -144,8 +144,8 @@ class Model {
       const bool was_question = each.second.done.result.reason == Reason::kNeverApplied;
       return each.second.origin == step.origin && was_question == step.request.asks;
     }));
-    // Limit how many idempotency keys one client address can hold, so that it cannot fill the whole
-    // table. Address 0 has no limit.
+    // An address may add a key only while it holds fewer keys than the table has free places. So it
+    // cannot fill the whole table. Address 0 has no limit.
     return step.origin == 0 ||
            held < std::min<uint64_t>(step.count_max - keys_.size(), kOriginKeyCountMax);
   }

@@ -336,8 +336,8 @@ TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 2), ok(1));
   EXPECT_EQ(add_once({0, 2}, {.delta = 1}, 1000, 2), ok(2));
   now_ = 11;
-  // The table of keys is full, but reusing an expired key must succeed, because it only overwrites
-  // an existing entry.
+  // Reuse the expired key while the table is over its limit. The node must not delete the key and
+  // then refuse the command. The key is its only record that the first increment happened.
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 1), ok(3)) << "the limit is lower now";
 }
 
@@ -535,8 +535,8 @@ class StateHashTest : public ReplicatedStateTest {
   }
   // Exchanges the two states, so that the following commands go to the other one.
   void swap() { std::swap(state_, other_); }
-  // Clears the replies that both states have cached for retries, so that comparing their hashes
-  // compares only the counters.
+  // Clears the replies that both states have cached for retries. These replies are part of the
+  // hash, so they would hide whether the counters are equal.
   void forget_answers() {
     for (int i = 0; i < 2; ++i) {
       // Bring both states to the same log index.

@@ -53,8 +53,8 @@ TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
   // While the leader commits a batch, it pauses reading from its clients, so that their requests
   // pile up into a larger batch. deaf_until() is the end of this pause.
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
-  // The leader is ignoring its clients for 2000 microseconds, to let a batch build up. After 300
-  // microseconds, it appends entries of its own. The deadline must stay the same.
+  // After 300 microseconds, the leader appends entries of its own (`heard` is false). This must not
+  // extend the pause.
   turn(microseconds(300), 115, 105, /*heard=*/false);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.keeps());
@@ -113,8 +113,7 @@ TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
                        .applied_count = applied_count});
   };
   turn_with(101, 100, 5000);
-  // This commit completes 40 requests at once. Their clients will probably send 40 more right away.
-  // The leader must wait for those, so that it can write them to disk together.
+  // The leader commits only one entry, but this applies 40 commands (5040 - 5000).
   turn_with(101, 101, 5040);
   ASSERT_TRUE(batching_.keeps());
   EXPECT_FALSE(batching_.is_over(kStart - microseconds(1), 39));
@@ -142,8 +141,8 @@ TEST_F(BatchingTest, WaitsForFewConnectionsOnly) {
 // for.
 TEST_F(BatchingTest, WaitsForNobodyWhenNobodyWasAnswered) {
   turn(microseconds(0), 200, 100);
-  // Clients usually send a new request when they get an answer, so the leader waits briefly after a
-  // commit. But this commit answers 0 clients. So the leader must not wait.
+  // This commit answers 0 clients (the last argument). That happens, for example, if the entries
+  // came from an earlier leader.
   turn(microseconds(300), 200, 200, true, true, 0);
   EXPECT_FALSE(batching_.keeps());
 }

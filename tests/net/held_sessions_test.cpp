@@ -49,8 +49,8 @@ TEST_F(HeldSessionsTest, RequestsWithoutAnAnswerCount) {
 
 // HeldSessions must forget ended sessions, or its memory would grow with every client address.
 TEST_F(HeldSessionsTest, ManyAddressesComeAndGo) {
-  // Let 10,000 addresses each open one session, which ends at once. These sessions must not pile up
-  // in memory.
+  // Let 10,000 addresses each open one session, which ends at once. HeldSessions normally looks for
+  // ended sessions only when an address reaches its limit. Here, no address does.
   for (uint64_t origin = 1; origin <= 10'000; ++origin) {
     EXPECT_TRUE(open(origin));
     open_.clear();

@@ -67,7 +67,7 @@ TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
     } else {
       EXPECT_NE(std::this_thread::get_id(), stuck);
       if (others == 0) taken_over = monotonic_now();
-      // During these first three iterations, the other thread is still blocked. So this thread must
+      // During these first three iterations, the first thread is still blocked. So this thread must
       // not be allowed to block too, or no thread would be left to run the event loop.
       if (others < 3) {
         EXPECT_FALSE(threads.may_block());

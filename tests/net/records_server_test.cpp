@@ -11,9 +11,9 @@
 namespace tally {
 namespace {
 
-// The server turns each HTTP request into a line of text for the state machine, such as "select t
-// a". This function returns that text. If the server refuses the request, it returns the status
-// code, such as "400".
+// The server turns each HTTP request into a line of text for the state machine, such as
+// "select t a". This function returns that text. If the server refuses the request, it returns the
+// status code, such as "400".
 std::string translate(std::string_view method, std::string_view address,
                       std::string_view body = "") {
   const std::string_view path = address.substr(0, address.find('?'));

@@ -320,8 +320,9 @@ TEST_F(RedisTest, ACommandThatCannotBeQueuedSpoilsTheTransaction) {
   EXPECT_EQ(ask("INCR a"), ":1\r\n");
 }
 
-// Tally does not support WATCH. So a transaction that follows a WATCH must fail, instead of running
-// without the protection that the client asked for.
+// Tally does not support WATCH. But many clients send WATCH, MULTI and EXEC without waiting for the
+// replies. So a transaction that follows a WATCH must fail, instead of running without the
+// protection that the client asked for.
 TEST_F(RedisTest, ATransactionAfterWatchIsNotExecuted) {
   const int fd = connect();
   say(fd, "WATCH a\r\nGET a\r\nMULTI\r\nINCR a\r\nEXEC\r\nGET a\r\n");

@@ -189,8 +189,8 @@ TEST(Tls, HandshakesWaitWhenTheyHaveTakenTheirTime) {
   EXPECT_TRUE(server.receive());
   EXPECT_FALSE(server.stream.has_tls());
   pollfd readable{.fd = server.fd, .events = POLLIN, .revents = 0};
-  // The server has postponed the handshake, so it must not have read the client's message yet.
-  // poll() confirms that the message is still waiting.
+  // The server has postponed the handshake, so it must not have read the client's message yet. The
+  // unread message makes the event loop come back to the handshake later.
   EXPECT_EQ(poll(&readable, 1, 0), 1);
   complete_handshake(client, server);
   EXPECT_FALSE(client.stream.is_shaking_hands()) << client.error << server.error;

@@ -278,6 +278,7 @@ class TransportTest : public testing::Test {
     if (visitor.answers.empty()) return visitor.broken;
     if (visitor.answers[0].hello_reply().refusal() == net::REFUSAL_NONE) return {};
     EXPECT_EQ(visitor.answers[0].hello_reply().refusal(), net::REFUSAL_CERTIFICATE);
+    // Node 1 does not tell the other side the exact reason, so take the reason from its log.
     return node.last_event();
   }
 
@@ -396,8 +397,8 @@ TEST_F(TransportTest, APeerCannotInventABatchNumber) {
   }
 }
 
-// Each node tells its peers how many writes it has made to its log. If it later restarts with fewer
-// writes than its peers remember, it knows that it has lost data.
+// Each node tells its peers how many batches it has written to its log. If it later restarts with
+// fewer batches than its peers remember, it knows that it has lost data.
 TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   TestNode one(loop_, 1, {});
   TestNode two(loop_, 2, {});

@@ -162,7 +162,7 @@ TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
   EXPECT_EQ(replay(parted_at(whole, first_fault), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault + 1), result), ReplayOutcome::kGone);
   // Make this an old-format recording, which is too coarse to show exactly where a replay differs.
-  // The simulator must then distrust the replay.
+  // If in doubt, the simulator must not claim that the bug is gone.
   Capsule old = parted_at(whole, first_fault + 1);
   old.clear_marks();
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);

@@ -221,8 +221,8 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
   // requests until 13 s (130 * 100 ms). The simulator must wait for them instead of reporting a
   // bug.
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
-  // If the nodes are too busy to serve clients for 25 s (250 * 100 ms), the simulator must stop
-  // waiting and report a failure.
+  // The simulator extends its deadline only to about 18 s. So it must report a failure if the nodes
+  // are busy until 25 s (250 * 100 ms).
   EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
 }
 
@@ -246,7 +246,8 @@ TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   // simulator must not report the cluster as stuck.
   EXPECT_EQ(verdict(leader_begins_with(250)), "ok");
   // A growing log does not prove that the cluster works, because failed requests add entries too.
-  // Here, all requests fail, so the simulator must report a bug.
+  // Here, the leader has no old entries, and requests fail until about 25 s. So the simulator must
+  // report a bug.
   EXPECT_EQ(verdict(leader_begins_with(0)), "the healed nodes do not serve");
 }
 

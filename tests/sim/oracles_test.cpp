@@ -219,6 +219,8 @@ class OraclesTest : public ::testing::Test {
     media(1, {Term(term), kNoNode}, entries);
     media(2, {Term(term), kNoNode}, entries);
   }
+  // Shows the simulator's checks the latest event of `actor`. They miss any earlier event for which
+  // the test did not call step().
   void step(const Actor& actor) { judge_.after_step(actor.host()); }
   void start(const Actor& actor) { judge_.on_start(actor.host()); }
   // Tells the simulator's checks that `actor` has received `message`, without really delivering it.
@@ -583,8 +585,8 @@ TEST_F(OraclesTest, AnAcknowledgementOfAnEarlierTermIsJudgedByTheLogBeforeTheSte
   Actor follower(1);
   media(1, {Term(1), kNoNode}, {entry(1, 1), entry(2, 1)});
   step(follower.takes(2, 1, {entry(1, 1), entry(2, 1)}));
-  // The leader of term 2 overwrites entry 2. Right afterwards, the follower sends a late
-  // acknowledgement for the old entry 2. This is legal, so the simulator must not report it.
+  // The leader of term 2 overwrites entry 2. The simulator does not see this change until the test
+  // calls step(follower) below.
   follower.takes(3, 2, {entry(1, 1), entry(2, 2)});
   send(follower, 2, acknowledgement(1, 2));
   expect_silent();
@@ -696,14 +698,15 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
 }
 
 // Checks that the simulator raises no false alarm when a node has forgotten its vote because its
-// disk was wiped, and later restarts.
+// disk was wiped, and later restarts. This is safe, because the node refuses to vote again in that
+// term.
 TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);
   // The node loses its disk, and with it the record of its vote.
   start(actor.votes_for(2, 1).is_wiped());
-  // The node recovers its log from the leader, and restarts. The simulator must not complain,
-  // because the node has done nothing wrong.
+  // The node recovers its log from the leader. It restarts before the simulator has seen the
+  // repair.
   start(actor.is_repaired_and_restarts());
   expect_silent();
   EXPECT_EQ(actor.votes_for(3, 1).raft().hard_state().voted_for, kForgottenVote);
@@ -722,7 +725,7 @@ TEST_F(OraclesTest, ACopyOfTheDiskFromBeforeAVoteForgetsIt) {
   expect_fires("durability", "a restart forgot the term or the vote");
 }
 
-// ---- a node with a damaged disk must not vote or acknowledge entries until it is repaired
+// ---- repair: a node with a damaged disk must not vote or acknowledge entries until repaired
 
 TEST_F(OraclesTest, ADamagedNodeVotes) {
   Actor actor(1);
@@ -803,8 +806,8 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   VoteRequest request;
   request.term = Term(2);
   request.pre_vote = true;
-  // Simulate a bug: node 1 overlooks its leader's latest heartbeat, so it thinks that the leader is
-  // dead and grants the pre-vote.
+  // Simulate a bug: node 1 overlooks its leader's latest heartbeat (at 150 ms). So at 201 ms, it
+  // thinks that the leader is dead and grants the pre-vote.
   step(Actor(1).hears(2, 1, 0, 0, 0).waits(201).receive(3, request));
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
@@ -976,7 +979,7 @@ TEST_F(OraclesTest, ALeaderTakesAWriteAlthoughTheDisksOfAQuorumAreFull) {
   expect_fires("leadership", "a leader takes writes that no quorum has room for");
 }
 
-// ---- Tests for wrong timestamps in log entries
+// ---- log time: the timestamps in log entries must advance as fast as the leader's clock
 
 TEST_F(OraclesTest, LogTimeRunsAhead) {
   step(Actor(1).takes(2, 1, {entry(1, 1, 0)}));

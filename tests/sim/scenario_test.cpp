@@ -530,7 +530,8 @@ TEST(ScenarioText, KnowsEveryClauseOfEveryOracle) {
     const std::regex call("violate\\(\\s*\"([^\"]*)\",");
     for (std::sregex_iterator one(source.begin(), source.end(), call), end; one != end; ++one) {
       // We have matched the start of a violate() call. Now get the source text that follows,
-      // because it contains the name of the violated rule.
+      // because it contains the name of the violated rule. Stop at the fmt::format() that builds
+      // the message, or at the semicolon.
       const auto rest = one->suffix().first;
       std::string arguments(rest, std::min(source.end(), rest + 300));
       arguments = arguments.substr(0, std::min(arguments.find("fmt::"), arguments.find(';')));
@@ -720,8 +721,8 @@ TEST(Recorded, OperationsAsAListGiveTheSameRunUntilTheLastHasBegun) {
     listed.record = true;
     const RunResult as_listed = run(listed);
     EXPECT_EQ(as_listed.record.SerializeAsString(), as_drawn.record.SerializeAsString()) << seed;
-    // The replay may differ from the original run near the end, so compare only the first half of
-    // their checkpoints.
+    // The original run schedules a few operations that never start, and the replay lacks them. So
+    // the runs may differ near the end. Compare only the first half of their checkpoints.
     ASSERT_GT(as_drawn.checkpoints.size(), 2u);
     const size_t half = as_drawn.checkpoints.size() / 2;
     EXPECT_TRUE(std::equal(as_drawn.checkpoints.begin(),

@@ -375,8 +375,9 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   ASSERT_EQ(finish(), DiskStatus::kOk);
   EXPECT_EQ(write(200'000), DiskStatus::kOk);
   writeback_error = EIO;
-  // We have just made the device fail. A large write is flushed immediately, so it must return the
-  // error. A small write stays in the cache until the next sync, so it succeeds.
+  // We have just made the device fail. A large write starts going to the device at once. It must
+  // return the error, because the kernel will not report it again at the next sync. A small write
+  // stays in the cache until the next sync, so it succeeds.
   EXPECT_EQ(write(200'000), DiskStatus::kIoError);
   EXPECT_EQ(write(100), DiskStatus::kOk) << "is left to the sync";
   writeback_error = ENOSPC;
@@ -501,8 +502,7 @@ TEST(RealClock, NeverGoesBackAndWakesInTime) {
   EXPECT_FALSE(loop.turn(begin));  // the deadline has passed, so this returns at once
 }
 
-// ---- The following tests use the real network, not the simulated one. They connect two nodes on
-// this computer.
+// ---- tests that use the real network to connect two nodes on this computer
 
 class Owner final : public TransportOwner {
  public:

@@ -72,7 +72,7 @@ RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
     // A list reproduces the bug if it contains all of `wanted`. For a list of even length, half of
-    // `wanted` is enough. We add this quirk to check that reduce_list() copes with erratic bugs.
+    // `wanted` is enough. With this quirk, an item that is needed now can become removable later.
     return found == wanted.size() || (found * 2 >= wanted.size() && items.size() % 2 == 0);
   };
   std::vector<int> items = numbers(256);
@@ -162,7 +162,8 @@ SeedReport report(const std::string& verdict, const std::string& clause) {
 }
 
 // A fake simulator with a made-up bug. The bug needs three things: a crash of node 1, a certain
-// lost message, and a certain client operation.
+// lost message, and a certain client operation. Random message loss counts as that lost message,
+// and random operations count as that operation.
 SeedReport pretend(const RunSpec& spec) {
   const bool crash = std::any_of(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
     return fault.kind() == CRASH && fault.target(0).node() == 1;
@@ -367,8 +368,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   // "h2@21" means "the record h2, if it has version 21". This is the right version, because the
   // 21st request wrote h2.
   add("delete hosts h2@21");
-  // Use a fake simulator in which a run fails only if it writes the record h2 and ends by deleting
-  // it.
+  // Use a fake simulator in which the Nth request writes version N. A run fails only if it writes
+  // the record h2 and ends by deleting it. The delete must name h2's version or a lower one.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;
@@ -487,8 +488,8 @@ TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
 }
 
 TEST(Shrink, WarnsIfAHangHasShrunkToARunThatIsOnlyLong) {
-  // shrink() stops each run after 200,000 events, so it can mistake a long run for a hang. Check
-  // that it warns the user when this happens.
+  // shrink() stops its trial runs after 200,000 events, so it can mistake a long run for a hang.
+  // Check that it warns the user when this happens.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const int64_t budget = spec.params.event_count_max();

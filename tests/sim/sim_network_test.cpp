@@ -385,7 +385,7 @@ TEST(SimNetworkTest, TheCodecChangesNoLatency) {
   EXPECT_EQ(plain.arrivals(), coded.arrivals());
 }
 
-// ---- Tests that losing or adding one message does not change what happens to the others
+// ---- Tests that a lost message, or traffic on another link, does not affect other messages
 
 void noisy(Params::Network& params) {
   params.set_loss_ppm(200'000);
@@ -416,7 +416,8 @@ TEST(SimNetworkTest, LinksDrawForThemselves) {
   EXPECT_NE(net.arrivals(1, 2), net.arrivals(2, 1));
 }
 
-// Dropping a message must not change the random delays of later messages on the same link.
+// Dropping a message must not change the random delays of later messages on the same link. A delay
+// depends on the message's number on its link, so a dropped message must get a number too.
 TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
   Net whole(noisy);
   Net cut(noisy);

@@ -221,7 +221,8 @@ TEST(Determinism, AFaultThatFindsNothingToDoChangesNoMessage) {
   const RunResult idle = run(small("fault { kind: RING trigger { at_ms: 700 } duration_ms: 9 }"));
   EXPECT_EQ(idle.faults_idle, 1u);
   // `plain` ran without a fault, and `idle` ran with a fault that has no effect. So the clients and
-  // the nodes must have seen the same things in both runs.
+  // the nodes must have seen the same things in both runs. We cannot compare the runs' digests,
+  // because a digest includes the fault itself.
   EXPECT_EQ(plain.ops.ok, idle.ops.ok);
   EXPECT_EQ(plain.notes, idle.notes);
 }
@@ -254,6 +255,8 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
 // Making a run longer must add faults at its end, without changing the earlier ones.
 TEST(Plan, AFaultIsDrawnByItsOwnNumber) {
   // With these settings, a 20-second run should begin with the same faults as a 10-second run.
+  // aimed_percent=0 turns off faults that wait for an event, because their deadlines depend on the
+  // run's length.
   const std::vector<std::string> open_end = {"faults.interval_ms=300", "faults.calm_end_ms=0",
                                              "faults.length_ms_max=10", "faults.aimed_percent=0"};
   std::vector<std::string> longer = open_end;
@@ -418,8 +421,8 @@ TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
   const RunResult result =
       run(small("params { network { latency_us_min: 900000 "
                 "latency_us_max: 1000000 } }"));
-  // The network in this test is too slow for any election to succeed. The simulator must report the
-  // missing leader as a liveness violation.
+  // The latency is a setting, not a fault, so the network stays slow after all faults have ended.
+  // The simulator must report the missing leader as a liveness violation.
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
   EXPECT_EQ(result.violation->oracle, "liveness");
   EXPECT_EQ(result.violation->clause, "the healed nodes elect nobody");
@@ -967,7 +970,8 @@ TEST(LocalReads, TheirLatencyDoesNotDependOnTheHeartbeat) {
   }
 }
 
-// Checks that a node can take over as leader right after it has caught up by installing a snapshot.
+// A leader may transfer leadership only to a node that has all its entries. Entries that the node
+// has only in a snapshot must count too.
 TEST(Transfer, MayFollowRightAfterASnapshot) {
   // Node 4 falls behind, catches up through a snapshot, and is then asked to become the leader.
   const RunResult result = run(small(R"(
@@ -1051,7 +1055,7 @@ TEST(Plan, SomeRunsCutOffOneLeaderAfterTheOther) {
           return fault.kind() == ISOLATE_LEADER && fault.trigger().has_when();
         });
     // Skip the run unless it isolates the leader at least ten times and has at most one other
-    // fault.
+    // fault. The simulator may put in one crash to make sure that some fault happens.
     if (isolations < 10 || isolations + 1 < std::ssize(spec.plan)) continue;
     const RunResult result = run(spec);
     expect_ok(result);

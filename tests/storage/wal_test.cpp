@@ -1022,8 +1022,8 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
     append_batch_record(header, forged);
   }
   ASSERT_TRUE(node.write({entry(2, 1, forged)}));
-  // The entry that we just wrote contains bytes that imitate log headers. Now corrupt that entry,
-  // as a crash would. Recovery must discard it and not be fooled by those bytes.
+  // Now corrupt the entry that we just wrote, as a crash would. Recovery must discard it. If
+  // recovery took a fake header for a later write, it would report damage instead.
   node.world.flip(segment_name(1), batch + 200, 1);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
@@ -1162,7 +1162,8 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
   // So far, the new snapshot is readable. Now overwrite its file with the old snapshot, as a faulty
-  // disk might. The next read must detect this.
+  // disk might. The next read must detect this. The snapshot store ignores our write, because no
+  // snapshot uses the token kFirstToken.
   node.world.disk.write(snapshot_name(LogIndex(4)), 0, std::as_bytes(std::span(old_file)),
                         SnapshotStore::kFirstToken);
   node.world.run();

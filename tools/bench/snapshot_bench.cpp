@@ -160,7 +160,8 @@ class Bench {
 
   // This function increments counters in a loop, and regularly calls `step` to do background work,
   // such as writing a snapshot. It returns the longest stall of the loop. It stops once `turn_ns`
-  // nanoseconds have passed and `step` returns true.
+  // nanoseconds have passed and `step` returns true. The argument of `step` says whether there is
+  // time left.
   template <class Step>
   Gaps turn(int64_t turn_ns, Step step) {
     Gaps gaps;

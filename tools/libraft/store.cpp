@@ -16,8 +16,9 @@ Store::Store(sim::NodeEnv& env)
       vote_file_(env.node_disk(), "vote", kVoteFile),
       log_file_(env.node_disk(), "log", kLogFile) {
   env.node_disk().set_client(this);
-  // If this node is one of the group's first voters, give it the initial member list. The list is
-  // never saved, so do this at every start.
+  // If this node is one of the group's first voters, give it the initial member list. A real
+  // cluster saves this list before any node starts. Here, a simulated crash could interrupt that
+  // write, so we recreate the list in memory at every start.
   if (env.node_id() <= env.first_voters().back()) bootstrap();
   for (const std::string& record : vote_file_.recover()) {
     PackedReader reader(record);

@@ -20,7 +20,7 @@ class Store final : private DiskClient {
     // The index of the first element of `entries`.
     raft_index first_index = 1;
     std::vector<OwnedEntry> entries;
-    // The serialized bytes of the latest snapshot, or an empty string if there is none.
+    // The latest snapshot, serialized by put_snapshot(), or an empty string if there is none.
     std::string snapshot;
   };
   using Done = std::function<void()>;

@@ -507,8 +507,8 @@ Cluster with_new_members(Cluster cluster) {
       });
       cluster.nodes.push_back(found);
     }
-    // The member list may lack some addresses. Fill the gaps from the list of peers that this node
-    // is connected to.
+    // The member list has no addresses for the group's original members, because the nodes know
+    // those from --peers. Fill the gaps from the list of peers that this node is connected to.
     const auto& peers = answer.message.status().peers();
     if (members.empty() || peers.size() > static_cast<int>(kMembersMax)) continue;
     for (const net::Status::Peer& peer : peers) {

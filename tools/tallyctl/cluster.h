@@ -172,7 +172,7 @@ struct NodeAnswer {
   // The reason why the node has not answered. Empty if it has answered.
   std::string error;
   // True if this node has rejected the client for a lasting reason, such as a wrong cluster name,
-  // and no other node has accepted it.
+  // and no other node has accepted it. If any node accepts the client, its settings are right.
   bool refused = false;
   bool timed_out = false;  // the waiting has ended before there was an answer or an error
 };
@@ -187,8 +187,9 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
 // default addresses has answered.
 bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers);
 
-// If a majority of the nodes refused our connection, returns an error message with their reasons.
-// Otherwise, returns an empty string.
+// If most `answers` have `refused` set, returns an error message with the nodes' reasons.
+// Otherwise, returns an empty string. Report the message as a usage error, because a flag is
+// probably wrong.
 std::string refusals(const std::vector<NodeAnswer>& answers);
 
 // How long tallyctl waits for a node when it looks up the current members of the group. Nodes

@@ -150,8 +150,8 @@ int CounterWalk::run() {
   return left_some ? kExitNotApplied : kExitDone;
 }
 
-// Sends a remove request for each counter in `to_remove_`. When all have been answered, fetches
-// more counters from the cluster.
+// Sends remove requests for the counters in `to_remove_`, as many as the client has room for. When
+// all have been answered, fetches more counters from the cluster.
 void CounterWalk::start_next() {
   if (failure_) return;
   while (!to_remove_.empty() && client_.has_room()) {
@@ -224,7 +224,8 @@ void CounterWalk::on_removed(const Client::Done& done) {
     return;
   }
   // If another client has changed or deleted the counter since we read it, we get one of these two
-  // errors. That is no failure: just skip the counter.
+  // errors. That is no failure: just skip the counter. We can get kRecordsFull because subtracting
+  // from a deleted counter needs room for a new one.
   const bool has_changed = done.reason == Reason::kRefused || done.reason == Reason::kRecordsFull;
   if (!has_changed && !failure_) failure_ = done;
 }

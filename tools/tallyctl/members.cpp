@@ -57,8 +57,9 @@ int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   // Returns true if voter `id` will be up once the membership change is complete.
   const auto is_running = [&](uint64_t id) {
     // A node that does not answer is listed in `silent`. But the user may be replacing it with a
-    // new node (nonzero directory_id), or moving it to a new address. In both cases, it counts as
-    // running.
+    // new node, or moving it to a new address. In both cases, it counts as running, because
+    // tallyctl has already reached it there. Only a new node has a nonzero directory_id: the
+    // leader's status leaves this field at 0.
     return !silent.contains(id) || members.at(id).directory_id() != 0 ||
            members.at(id).address() != silent.at(id).address();
   };
@@ -142,7 +143,7 @@ class Changer {
       : flags_(flags), cluster_(std::move(cluster)) {}
 
   int run(const MembersChange& change);
-  // Returns the names of the other Raft groups that are hosted on the same server as our leader.
+  // Returns the names of the other Raft groups that run in the same process as our leader.
   // REQUIRES: run() has been called.
   std::vector<std::string> other_groups() const {
     std::vector<std::string> names(leader_.groups().begin(), leader_.groups().end());
@@ -176,8 +177,8 @@ class Changer {
   Cluster cluster_;
   std::vector<NodeAnswer> answers_;  // the newest answer of each node
   net::Status leader_;               // the newest status of the leader
-  // A membership change usually takes one step, but replacing a node under the same id takes two:
-  // remove, then add. This vector holds the desired member list after each step.
+  // The member lists that the group must reach, in order. Usually there is only one. Replacing a
+  // node under the same id needs two: first without the old node, then with the new one.
   std::vector<MemberMap> targets_;
   std::string told_;
   // True if the leader has refused a change because this client has no permission for it.
@@ -286,8 +287,8 @@ Problem Changer::disk_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
   if (member.directory_id() == 0 || old == now.end()) return {};
-  // Adding the same node twice is allowed, but adding a different node with the same id is not. A
-  // changed address is a sign of a different node.
+  // Adding the same node twice is allowed, but adding a different node with the same id is not. We
+  // assume that it is the same node if its address is unchanged and the leader is connected to it.
   const bool has_moved =
       !old->second.address().empty() && old->second.address() != member.address();
   if (!has_moved && is_connected(leader_, member.id())) return {};

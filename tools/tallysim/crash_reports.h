@@ -1,5 +1,5 @@
-// CrashReports turns a crash in third-party code, such as another Raft library under test, into a
-// failure of the simulated run. That code runs in the simulator's process, so a crash would
+// CrashReports turns a crash in a system other than Tally, such as another Raft library, into a
+// failure of the simulated run. That system runs in the simulator's process, so a crash would
 // otherwise kill the simulator before it could explain the run.
 #pragma once
 

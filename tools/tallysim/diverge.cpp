@@ -81,8 +81,8 @@ std::string output_of(const std::vector<std::string>& arguments, std::string& ou
                      WIFEXITED(status) ? fmt::format("exit code {}", code) : "a signal");
 }
 
-// Runs one simulation with the executable `program`, and returns its trace. The trace covers every
-// event from number `first` to `last`, and a sample of the others.
+// Runs one simulation with the executable `program`, and returns the hashes that it prints. They
+// cover every event from number `first` to `last`, and a sample of the others.
 Trail trail_of(const std::string& program, const DivergeOptions& options, uint64_t first,
                uint64_t last) {
   std::vector<std::string> arguments = {std::filesystem::absolute(program).string(), "run"};

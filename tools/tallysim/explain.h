@@ -10,7 +10,7 @@
 namespace tally::tools {
 
 // Repeats a run, and prints the events that led to its failure. Long output is shortened unless
-// `all` is true. Returns the exit code, which is 1 whenever the run fails.
+// `all` is true. Returns the exit code. A broken rule gives 1, even if the scenario expects it.
 int explain_command(const RunOptions& options, bool all);
 
 // Repeats a run, and writes what has happened into the file `out`. `format` is "html" for a web

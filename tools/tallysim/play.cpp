@@ -49,8 +49,8 @@ constexpr uint64_t kRunWallNsMax = 60'000'000'000;
 // The debugger keeps at most this many runs. Whenever the user edits a run, for example by crashing
 // a node, the result is kept as a new run. At the limit, the user must restart the debugger.
 constexpr size_t kRunCountMax = 1000;
-// The time limit for one call of odds(), which tries many random seeds to estimate the probability
-// of a failure.
+// The limit in real time for one call of odds(), which tries many random seeds to estimate the
+// probability of a failure.
 constexpr auto kOddsTime = std::chrono::milliseconds(400);
 
 std::string json_of(const google::protobuf::Message& message) {
@@ -199,8 +199,8 @@ class Debugger {
     return json(200, fmt::format(R"({{"run":{}}})", runs_.size() - 1));
   }
 
-  // Handles the browser's request "how often does this run fail with other seeds?". Tries as many
-  // seeds as the time limit allows, and answers, for example, "3 of 50".
+  // Handles the browser's request "how often does this run fail in the same way with other seeds?".
+  // Tries as many seeds as the time limit allows, and answers, for example, "3 of 50".
   WebAnswer odds(size_t number, const std::string& body) const {
     simdjson::dom::parser parser;
     simdjson::dom::element wanted;
@@ -259,8 +259,8 @@ int play_command(const RunOptions& options, uint16_t port) {
     error = spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
   }
   if (!error.empty()) return usage_error(error);
-  // Offer the beginners' tutorial only if the user has kept the defaults, because it is written for
-  // the default simulation of Tally's counters.
+  // Offer the beginners' tutorial only if the user has not chosen a scenario or a seed. The run
+  // must also simulate Tally's counters, because the tutorial describes them.
   const bool has_tour = options.scenario.empty() && !options.seed_given && !sim::has_own_system() &&
                         sim::has_counters(spec.params);
   Debugger debugger(spec, name_of(options, loaded.scenario),

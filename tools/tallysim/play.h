@@ -1,6 +1,6 @@
 // `tallysim play`: a debugger for simulated runs, in a web page. The user can change a run, for
 // example by crashing a node, and sees the result at once. Everything that the change does not
-// affect stays the same, including the random choices.
+// affect stays the same, because the simulator computes each random number independently.
 #pragma once
 
 #include <cstdint>

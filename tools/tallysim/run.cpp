@@ -210,7 +210,7 @@ int replay_exit_code(ReplayOutcome outcome) {
 }
 
 // Returns a text that tells the user what the replay did at the point where it began to differ from
-// the original run.
+// the original run. We cannot show what the original did there, because only its hashes were saved.
 std::string parting_text(const sim::Parting& parting, const sim::Capsule& capsule,
                          const RunResult& result, EventTexts& events, const std::string& path) {
   const std::string run = "--scenario " + shell_word(path);

@@ -25,9 +25,7 @@ struct RunOptions {
   // If true, the run regularly prints a hash of everything that has happened so far. Comparing
   // these hashes shows where two runs begin to differ.
   bool trail = false;
-  // The option --trail FIRST..LAST helps to find the event at which two runs begin to differ. After
-  // each event in this range (inclusive), the run prints a hash of everything that has happened so
-  // far.
+  // The range of --trail FIRST..LAST (inclusive). The run prints a hash after each of these events.
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
   bool json = false;

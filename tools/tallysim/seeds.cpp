@@ -49,7 +49,7 @@ std::string seeds_of_commit(std::string_view text, size_t plus, SeedRange& range
         "--seeds {}: give ID+COUNT with a commit's 7 to 40 hexadecimal digits, or `commit`", text);
   }
   // Hash the commit ID, so that each commit tests different seeds. The shifts shrink the hash to
-  // stay well below the largest allowed seed (kSeedMax).
+  // stay well below the largest allowed seed (kSeedMax). That leaves room for the seeds after it.
   range.first = (XXH3_64bits(id.data(), kIdDigits) >> 24) << 12;
   range.last = range.first + count - 1;
   return {};
@@ -88,8 +88,9 @@ std::string read_slurm(SlurmTask& task, bool& is_set) {
   return {};
 }
 
-// Finds out which part of the seeds this Slurm task must run: part `index` of `count`. Returns an
-// error message, or an empty string on success.
+// Finds out which part of the seeds this Slurm task must run: part `index` of `count`, counting
+// from 1. If `count` is 0, sets it to the number of tasks. Returns an error message, or an empty
+// string on success.
 std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& count) {
   // If the user gave the total number of tasks (`count`), use it. Slurm's total is wrong when the
   // user restarts only some of the tasks.
