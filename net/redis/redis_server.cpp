@@ -284,8 +284,8 @@ void RedisServer::wait_for_index(Connection& connection, size_t bytes) {
 uint32_t RedisServer::wanted_events(const Connection& connection) const {
   // Edge-triggered mode is faster, because epoll checks a socket only when something has arrived.
   // With TLS we cannot use it, because we do not see whether a read has emptied the socket.
-  uint32_t events = config_.credentials == nullptr ? uint32_t{EPOLLET} : 0;
-  if (!connection.ended && input_room(connection) > 0) events |= EPOLLIN | kStopsReadEarly;
+  uint32_t events = config_.credentials == nullptr ? EPOLLET | kStopsReadEarly : 0;
+  if (!connection.ended && input_room(connection) > 0) events |= EPOLLIN;
   if (connection.blocked) events |= EPOLLOUT;
   return events;
 }

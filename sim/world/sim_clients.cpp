@@ -22,7 +22,7 @@ enum Aspect : uint64_t {
   kIdle = 5,
   kSeed = 7,
   kRedirect = 8,
-  kReadKind = 12,
+  kHowToSend = 12,
   kKey,
   kSecret,
   kNode,
@@ -168,7 +168,7 @@ std::vector<ClientOperation> SimClients::begun() const {
 ClientOperation::Manner SimClients::draw_manner(const OperationId& id) const {
   const auto& workload = params_.workload();
   const auto one_in = [&](uint64_t what, int64_t share) {
-    return percent(draw(bits(id.lane, id.sequence, kReadKind), what), share);
+    return percent(draw(bits(id.lane, id.sequence, kHowToSend), what), share);
   };
   if (one_in(ClientOperation::KEYED, workload.keyed_percent())) return ClientOperation::KEYED;
   if (one_in(ClientOperation::ASKED, workload.asked_percent())) return ClientOperation::ASKED;

@@ -25,6 +25,11 @@ def fetch(port, path, body=None):
         return answer.read().decode()
 
 
+def cpu_seconds(pid):
+    words = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+    return (int(words[11]) + int(words[12])) / TICKS
+
+
 def peak_bytes(pid):
     status = pathlib.Path(f"/proc/{pid}/status").read_text()
     return int(re.search(r"VmHWM:\s+(\d+) kB", status).group(1)) << 10
@@ -43,11 +48,7 @@ class System:
         return None
 
     def cpu_seconds(self):
-        total = 0
-        for pid in self.pids():
-            words = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-            total += int(words[11]) + int(words[12])
-        return total / TICKS
+        return sum(map(cpu_seconds, self.pids()))
 
     def forget_peaks(self):
         for pid in self.pids():

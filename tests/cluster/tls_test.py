@@ -19,6 +19,7 @@ import tempfile
 import threading
 import time
 
+from bench_systems import cpu_seconds
 from cluster import Cluster, expect, expect_within, free_ports, run_tests, wait_for
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
@@ -413,6 +414,22 @@ def test_redis_clients():
             expect("NOAUTH" in said, said)
             said = ask("--user", "shop", "--pass", "secret", "--no-auth-warning", "INCR", "hits")
             expect(said == "1", said)
+
+
+def test_an_urgent_byte_does_not_keep_the_node_busy():
+    # TCP's "urgent" data cannot be read in the normal way. If epoll kept reporting it, a stranger
+    # could occupy a whole processor with a single byte.
+    with certificates("--clients", "client=count") as home:
+        flags = (*FAST, "--tls", str(home / "node1"))
+        with Cluster(BIN, nodes=1, flags=flags, redis=True) as cluster:
+            wait_for(lambda: cluster.ctl("--tls", str(home / "client"), "get", "hits",
+                                         code=None).returncode == 0, "a leader")
+            with socket.create_connection(("127.0.0.1", cluster.redis_ports[1])) as stranger:
+                stranger.sendall(b"!", socket.MSG_OOB)
+                before = cpu_seconds(cluster.pids()[1])
+                time.sleep(1)
+                used = cpu_seconds(cluster.pids()[1]) - before
+            expect(used < 0.3, f"the idle node used {used} s of processor time in one second")
 
 
 def test_a_node_without_tls_is_not_open_to_others_by_accident():
