@@ -28,8 +28,9 @@ class Bytes {
     char* memory = size_ > kSmall ? make_block(size_) : take_shared(log_block(), kSharedBytes);
     std::memcpy(memory, content.data(), size_);
   }
-  // Returns a copy of `content`. Use this instead of the constructor for short-lived bytes, such as
-  // the name in a request.
+  // Returns a copy of `content`. There are two ways to make such a copy:
+  // - Bytes::passing(content) is for short-lived data, such as the name in a request.
+  // - Bytes(content) is for long-lived data, such as a log entry.
   static Bytes passing(std::string_view content) {
     Bytes bytes;
     if (content.empty()) return bytes;

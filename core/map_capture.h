@@ -54,8 +54,8 @@ class MapCapture {
     }
     if (has_next && KeyView(next_->first) == KeyView(copy->first)) ++next_;
     last_ = Key(KeyView(copy->first));
-    // read() returns only elements that existed when this MapCapture was created. For an element
-    // that was added since then, the saved value is nullopt, so skip it.
+    // Report the value that this element had when the MapCapture was created. If the element was
+    // added later, it has no such value (nullopt), and we skip it.
     if (copy->second) use(KeyView(copy->first), *copy->second);
     before_.erase(copy);
     return true;

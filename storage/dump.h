@@ -1,7 +1,8 @@
-// Dumps a storage file as readable text, to help debug corrupted files. It accepts any bytes and
-// never fails. Session secrets are left out for security.
-//
-// Invalid records are marked. Only recovery decides whether they are damage or an unfinished write.
+// Dumps a storage file as readable text, for debugging corrupted files. The dump:
+// - accepts any bytes, and never fails.
+// - leaves out session secrets, for security.
+// - marks invalid records. They may be damaged or only partly written; the recovery code decides
+//   which.
 #pragma once
 
 #include <string>

@@ -96,8 +96,12 @@ std::optional<uint64_t> segment_number(std::string_view name);
 
 // Each of these functions appends one record to `out`.
 void append_segment_record(const SegmentHeader& header, std::string& out);
-// To write a batch, append its header first. Then append the records that you need, in this order:
-// kHardState, kReset, kWhole, log entries.
+// To write a batch, append its records in this order:
+// 1. The batch header, always.
+// 2. kHardState, to store a term and vote.
+// 3. kReset, to discard the existing log.
+// 4. kWhole, to note that a damaged log has been repaired.
+// 5. The log entries, if any.
 void append_batch_record(const BatchHeader& header, std::string& out);
 void append_hard_state_record(const HardState& hard_state, std::string& out);
 void append_whole_record(std::string& out);

@@ -145,8 +145,9 @@ class LogRecovery {
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
   size_t first_ = 0;
-  // True once recovery has started reading log entries. Damage that is found from then on begins at
-  // the entry after `last_`.
+  // Whether recovery has started reading log entries. If so, an error report can say where the
+  // damage starts. For example, if the last entry read (`last_`) is 7, the damage starts at entry
+  // 8.
   bool replaying_ = false;
   // The positions at which the disk has reported a read error.
   std::vector<LogPosition> unreadable_;
@@ -242,9 +243,9 @@ void LogRecovery::prepare_repair(LogTail& tail) {
     claim_ = {};
     collect_claims(file, 0);
   }
-  // The node stores its votes in the log. If the end of the log is missing or unreadable, the last
-  // vote that we found may be out of date. The following checks set `lost` in that case, or if we
-  // found no valid header at all.
+  // Set `lost` if we cannot be sure how the node last voted. Votes are stored in the log's headers.
+  // So we cannot be sure if we found no valid header, or if the end of the log is missing or
+  // unreadable.
   bool lost = newest_ == LogPosition{} || newest_batch_ < known_batch_;
   for (const SegmentFile& file : files_) {
     lost = lost || (file.shortened && file.number >= newest_.segment);

@@ -33,9 +33,10 @@ struct LogTail {
   // The position just after the last complete and valid write to the log. {0, 0} if the log has no
   // file yet.
   LogPosition end;
-  // The node starts a new log file when the current one would exceed this many bytes. Recovery sets
-  // this to 0 to force a new file right away. It does so if there is no file yet, or if a crash has
-  // left an unfinished write in the current one.
+  // How many bytes the current log file may hold before the node starts a new one. 0 means "start a
+  // new file right away". Recovery uses 0 in two cases:
+  // - There is no log file yet.
+  // - A crash has left an unfinished write in the current file.
   uint64_t capacity = 0;
   // The number of the newest log file. A preallocated file that is still unused does not count.
   uint64_t last_number = 0;

@@ -74,8 +74,8 @@ void SegmentFiles::prepare_spare(const LogPosition& log_end) {
 // has used about half of the room that it had in the current one.
 bool SegmentFiles::spare_is_due(const LogPosition& log_end) const {
   if (log_end.segment > last_number_) return true;
-  // After a restart, the current file may be almost full already. So we increase the pace to finish
-  // in time.
+  // After a restart, the current log file may be almost full, so the node will need the next file
+  // soon. To have that file ready in time, we prepare it faster when little room is left.
   const uint64_t left = segment_bytes_ - std::min(segment_bytes_ - 1, resumed_at_);
   const uint64_t pace = 2 * segment_bytes_ / left;
   return spare_filled_ < pace * (log_end.offset - resumed_at_);
@@ -110,8 +110,9 @@ void SegmentFiles::maybe_remove() {
     const bool free = begun_.size() >= 2 && begun_[1].last_before <= released_ &&
                       begun_[1].number <= open_number_;
     if (!free) return;
-    // The oldest log file on disk holds no entries that we still need, so remove it. This may be a
-    // file that is not part of the log, because a crash has left it without a valid header.
+    // Remove the oldest log file on disk. It is one of these:
+    // - a normal file whose entries we no longer need.
+    // - a file that the log ignores, because a crash left it without a valid header.
     removing_ = Removing::kOldest;
   }
   disk_.remove(removing_name(), kRemove);
@@ -134,8 +135,9 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
       token == kCreate || token == kTruncate || token == kFill || token == kRename;
   if (status == DiskStatus::kNoSpace && can_repeat) {
     spare_ = Spare::kNoRoom;
-    // The disk is full. Give back the space that we took for the next log file, because the node
-    // needs it to write a snapshot. Only then can the node delete old log entries to make room.
+    // On a full disk, a snapshot is more urgent than a spare log file, because only a snapshot lets
+    // the node delete old log entries and make room. So empty the spare file, and leave its space
+    // to the snapshot.
     if (spare_filled_ > 0) disk_.truncate(spare_name_, 0, kGiveBack);
     return Result::kNothing;
   }

@@ -367,9 +367,9 @@ void SnapshotStore::on_read(DiskToken token, DiskStatus status) {
   CHECK(found != reads_.end());
   RecordView record;
   size_t consumed = 0;
-  // Check that the record is undamaged and is the one that we asked for. A faulty disk could return
-  // a valid record from another snapshot. To detect this, compare the piece's hash, which snapshot
-  // records store in the field `term`.
+  // A faulty disk could return damaged data, or even a valid record from another snapshot. So check
+  // both that the record is intact and that it has the number and hash that we expect. Despite its
+  // name, `record.term` holds the hash in snapshot records.
   const bool whole = status == DiskStatus::kOk &&
                      read_record(found->bytes, record, consumed) == RecordStatus::kOk &&
                      record.type == RecordType::kPiece && record.index == found->piece &&

@@ -55,8 +55,9 @@ std::vector<std::string> protect_negative_numbers(const CLI::App& app,
     if (takes_value && i + 1 < words.size()) front.push_back(words[++i]);
   }
   if (back.empty()) return words;
-  // The argument parser never treats a word after "--" as a flag. So put the first negative number
-  // and all later arguments there.
+  // A negative number such as -5 looks like a flag to the argument parser, unless it comes after
+  // "--". So add "--", and then the first negative number and all later arguments, which are in
+  // `back`.
   front.emplace_back("--");
   front.insert(front.end(), back.begin(), back.end());
   return front;

@@ -226,8 +226,11 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
   const bool applied = done.outcome == Outcome::kOk;
   // True if the cluster does not know the key.
   const bool absent = done.reason == Reason::kNeverApplied;
-  // Report "never applied" only for keys that tallyctl generated. The caller has checked that such
-  // a key is recent. A key that the user chose may simply have expired.
+  // If the cluster does not know the key, there are two cases:
+  // - tallyctl generated the key. The caller has checked that it is too recent to have expired, so
+  //   the increment was never applied.
+  // - The user chose the key. The increment may have been applied, and the key may have expired
+  //   since.
   const bool never = absent && key.starts_with(kOwnKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;

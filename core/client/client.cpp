@@ -370,8 +370,9 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
   if (request.sequence == first_outstanding_) first_outstanding_ = 0;
   const bool answered = outcome == Outcome::kOk || outcome == Outcome::kRejected;
   if (answered && (!request.operation || request.sequence != 0)) {
-    // Remember when the session was last used, so that we can replace it before it expires. To be
-    // safe, count from the request's first attempt. The nodes cannot have started counting earlier.
+    // The cluster closes a session that is not used for a while, and we want to replace ours before
+    // then. We do not know exactly when this request reached the cluster. To be safe, record the
+    // earliest possible time: when we first sent it.
     session_used_at_ = std::max(session_used_at_, *request.first_sent_at);
   }
   if (!request.operation) {

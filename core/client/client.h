@@ -86,8 +86,8 @@ class Client {
  public:
   // Executes a command exactly once.
   struct Execute {
-    // The command to execute, already encoded as bytes. Create it with Bytes::passing(), because it
-    // is short-lived.
+    // The command to execute, already encoded as bytes. It is needed only until the request is
+    // done. So create it with Bytes::passing(), which is optimized for temporary data.
     Bytes command;
     // A request in a session that the caller has opened with OpenSession. The caller numbers the
     // requests itself.

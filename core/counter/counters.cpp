@@ -60,9 +60,9 @@ uint64_t Counters::added_record_count(std::string_view command, uint64_t enough)
   // A command is a list of operations. Each takes at least 4 bytes and creates at most one counter.
   // So a command creates at most size / 4 counters.
   constexpr size_t kOperationBytesMin = 4;
-  // The caller only wants to know whether the command creates more than `enough` new counters. If
-  // the command is too short to create that many, skip the slow exact count, and return the most
-  // that it could create.
+  // Counting the new counters is slow, and the caller only needs to know whether they exceed the
+  // limit `enough`. Say the limit is 100, and the command is so short that it can create at most
+  // 10. Then we return 10 without counting.
   if (command.size() / kOperationBytesMin <= enough) return command.size() / kOperationBytesMin;
   uint64_t count = 0;
   Increment increment;
@@ -83,8 +83,9 @@ bool Counters::apply(LogTime /*time*/, std::string_view command, std::string& re
     if (answer.error != CounterAnswer::Error::kNone) ++failed_count;
     append_answer(answer, reply);
   }
-  // With one increment, return whether it succeeded. With several, some may have succeeded while
-  // others failed. Return true then, because false tells the caller that nothing changed.
+  // The result says whether the command may have changed anything. With one increment, that is true
+  // if the increment succeeded. With several, we always return true, because some may have
+  // succeeded even if others failed.
   return count != 1 || failed_count == 0;
 }
 

@@ -27,9 +27,9 @@ struct Increment {
   // The increment is refused if the new value would be below `lower` or above `upper`.
   std::optional<int64_t> lower = {};
   std::optional<int64_t> upper = {};
-  // If true, the answer includes a hash of the counter's name, so that the client can check which
-  // counter the answer belongs to. This matters when the client looks up an old answer by its
-  // sequence number.
+  // A client can look up an old answer by its sequence number. With a wrong number, it could get
+  // the answer for a different counter. If this flag is true, the answer includes a hash of the
+  // counter's name, so that the client can notice the mistake.
   bool wants_name_hash = false;
 };
 

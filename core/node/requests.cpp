@@ -61,9 +61,10 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       return;
     }
   }
-  // Fail early on a follower if the table of idempotency keys is full. The request has not been
-  // forwarded yet, so it was certainly not applied. A refusal from the leader would leave the
-  // client unsure, because the network may duplicate a forwarded request.
+  // If the table of idempotency keys is full, a follower refuses the request itself instead of
+  // forwarding it. This way, the client knows for sure that the request was not applied. After
+  // forwarding, we could not promise that: the network may duplicate the request, and the leader
+  // may refuse one copy but apply the other.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
@@ -174,14 +175,17 @@ void Requests::ask_for_read_index() {
     node_.inputs.emplace_back(ReadRequest{context});
     return;
   }
-  // We can promise the leader that we still follow it only if our term is on disk and our log is
-  // undamaged. Damage may have erased a vote for a newer leader.
+  // The leader wants to know that we still follow it. If our log is damaged, we may have voted for
+  // a newer leader and forgotten about it. So we promise that we still follow it only if our log is
+  // undamaged and our term is on disk.
   const bool promises = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest question;
   question.request_id = context;
   question.forwarded = true;
-  // Send our term to tell the leader: "I have not voted for a newer leader". If a quorum says so,
-  // the leader knows that it has not been replaced. If we cannot promise this, send 0 instead.
+  // The term in this request has one of two meanings:
+  // - Our current term: "I promise that I have not voted in any later term". If a quorum says so,
+  //   the leader knows that it has not been replaced.
+  // - 0: "I cannot promise that".
   question.operation = ReadIndexRequest{promises ? raft.term() : Term(0)};
   node_.send(endpoint_of(raft.leader()), std::move(question));
 }
@@ -266,8 +270,8 @@ void Requests::on_read_index(const ClientResponse& response) {
     read->index = response.index;
     read->by_lease = response.by_lease;
     if (read->query || read->client == kNobody) continue;
-    // This client asked only for the read index, not for any data. So we can answer before that
-    // index is applied.
+    // Answer right away, because this client asked only for the read index. It wants no data, so we
+    // need not wait until the log is applied up to that index.
     answer(read->client, read->request_id, {.index = response.index});
     read->client = kNobody;
   }
@@ -445,8 +449,9 @@ void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
 bool Requests::includes(const Token& token) const {
   const Term term = term_of(token.index);
   return token.index <= node_.state.applied_index() &&
-         // The two terms must be equal, unless one of them is unknown (0). The entry may no longer
-         // be in our log, or the client may have sent only an index.
+         // The entry's term in our log must match the term in the token. Skip this check if either
+         // term is 0, which means unknown. Ours is 0 if the entry is no longer in our log. The
+         // token's is 0 if the client sent only an index.
          (term == token.term || term == Term(0) || token.term == Term(0));
 }
 

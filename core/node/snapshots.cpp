@@ -165,9 +165,10 @@ void Snapshots::maybe_begin(Time now) {
   if (applied < held) return;
   if (again) node_.note(NoteKind::snapshot_unreadable, kNoNode, held.value());
   if (!again && applied == held) return;
-  // Do not try to snapshot the same state twice, except to replace an unreadable snapshot (`again`)
-  // or to free space on a full disk (`for_room`). On a full disk, the last attempt may have failed,
-  // and there may be more room now.
+  // If nothing was applied since the last snapshot attempt, do not try again, unless:
+  // - the snapshot is unreadable and needs replacing (`again`), or
+  // - we need a snapshot to free space on a full disk (`for_room`). It may fit now, even if it did
+  //   not last time.
   if (!again && !for_room && applied <= tried_at_) return;
   tried_at_ = applied;
   node_.note(NoteKind::snapshot_begun, kNoNode, applied.value());

@@ -70,10 +70,10 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
 // the old leader steps down.
 void Raft::refuse_stale_term(NodeId from, Term stale) {
   note(NoteKind::append_refused_stale_term, from, stale.value(), term().value());
-  // The sender is no longer the leader, so we reject its request. A leader uses the `round` and
-  // `sent_at` in replies to confirm that it may serve reads. We leave both blank, because the
-  // sender could be re-elected before this reply arrives. It could then serve reads without a real
-  // quorum.
+  // Reject the request, because its sender is no longer the leader. Do not copy the request's
+  // `round` and `sent_at` into the reply, because a leader takes them as proof that we follow it.
+  // If the sender were re-elected before the reply arrives, this false proof could let it serve
+  // reads without a real quorum.
   send_durable(from, AppendReply{.term = term(),
                                  .success = false,
                                  .match_index = LogIndex(0),
@@ -252,9 +252,9 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
 // being written to disk. Nor is it safe while we are still deleting our old log after installing a
 // snapshot.
 bool Raft::may_acknowledge() const {
-  // After installing a snapshot, acknowledge nothing until the old log is deleted ("reset"). Until
-  // then, a restart with a damaged snapshot file would bring back the old log. We would lose
-  // acknowledged entries without noticing.
+  // Installing a snapshot replaces our old log, but deleting that log from disk (a "reset") takes
+  // time. Suppose we restart before then, and the snapshot file is damaged. We would load the old
+  // log, and never notice that entries are missing. So acknowledge nothing until the reset is done.
   const auto is_reset = [](const Persisting& write) { return write.reset; };
   return durable_hard_state_.term == term() && !persist_owed_.reset &&
          std::none_of(persisting_.begin(), persisting_.end(), is_reset);
@@ -301,9 +301,10 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // `request` says when the repair is complete, for example "once you have everything up to index
 // 100". This function remembers that index. It does nothing if no repair is under way.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
-  // Our log may have been damaged and repaired before. A delayed request could still refer to that
-  // earlier repair, and its repair_index would miss the entries committed since then. So ignore the
-  // request unless its repair id matches ours.
+  // The leader tells us up to which index we must restore our damaged log. But a delayed request
+  // may date from an earlier time when the log was damaged. Its index would be too low, because
+  // more entries were committed since. So each repair has an id, and the request's id must match
+  // ours.
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
     note(NoteKind::repair_index_known, from, request.repair_index.value());

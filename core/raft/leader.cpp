@@ -556,9 +556,9 @@ bool Raft::forget_acknowledged(Progress& progress, const AppendReply& reply) {
 void Raft::wait_for_room(Progress& progress) {
   note(NoteKind::follower_full, progress.id, progress.next_index.value());
   progress.state = Progress::State::kProbe;
-  // The follower should get heartbeats but no entries. That is exactly what the leader does while
-  // `probe_outstanding` is true, so reuse this flag. The answers to the heartbeats will tell the
-  // leader when the disk has room again.
+  // The follower's disk is full, so it should get no entries. It still needs heartbeats, because
+  // its answers tell us when it has free space again. So pretend that we are waiting for the answer
+  // to a probe: in that state, we send only heartbeats.
   progress.probe_outstanding = true;
   progress.inflight.clear();
 }
@@ -647,9 +647,9 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   }
   if (progress.next_index > log_.last_index()) progress.entries_due_at = kNever;
   if (!heartbeat_due) return;
-  // True if we sent entries so recently that they may still be on their way to the follower. The
-  // heartbeat could overtake them, so it must not name them. The follower would refuse it although
-  // nothing was lost.
+  // True if we sent entries so recently that they may not have reached the follower yet. In that
+  // case, the heartbeat must not ask "do you have these entries?". It could arrive before them, and
+  // the follower would say no although nothing was lost.
   const bool fresh =
       !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
   // To detect lost messages, the heartbeat names an entry that the follower should have by now. The
@@ -781,9 +781,9 @@ void Raft::choose_deferred() {
     progress.deferred = wanted == 0 || !made_it;
     if (!progress.deferred) --wanted;
   };
-  // Choose which followers get new entries at once, and which get them later (`deferred`). Look
-  // first at those that currently get them at once, so that the choice changes only when one of
-  // them becomes slow or fails.
+  // Choose the followers that get new entries immediately. The rest are marked `deferred`, and get
+  // them later. The followers that we chose last time are considered first, so they are replaced
+  // only if they become slow or fail.
   for (Progress& progress : leading_->followers) {
     if (!progress.deferred) choose(progress);
   }

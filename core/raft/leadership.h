@@ -94,8 +94,9 @@ struct Leadership {
     // When a follower reports a damaged log, we first check that we are still the leader, by
     // sending a round of heartbeats. This is the number of that round.
     uint64_t repair_round = 0;
-    // The follower must restore its damaged log up to this index. The leader sends the index only
-    // after a quorum confirms that it still leads, because a newer leader may have committed more.
+    // The follower must restore its damaged log up to this index, so that it has all committed
+    // entries again. We tell it the index only after a quorum confirms that we are still the
+    // leader. If we had been replaced, we might not know about the latest commits.
     LogIndex repair_asked;
     // If the follower's log is damaged, the leader sends it the lost entries again. This repair is
     // complete when the follower's log is durable up to this index. The index is 0 until the leader

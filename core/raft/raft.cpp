@@ -14,8 +14,9 @@ namespace {
 // number, there could never be another election. So a message may normally raise the term by at
 // most this much.
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
-// A node that is far behind may raise its term by up to this much, but only once per election
-// timeout. So forged messages cannot quickly use up all terms.
+// The most by which a node may raise its term at once when it has missed many elections. Such a
+// large increase is allowed only once per election timeout. Otherwise, forged messages could
+// quickly push the term to the largest 64-bit number.
 constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
 // Each node has a priority, and a leader hands leadership over to a node with a higher one. So a
 // leader that steps down because of a slow disk could get leadership straight back. To prevent
@@ -157,9 +158,9 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);
   }
-  // Handle proposals after on_time(), which makes a leader step down if its clock has jumped
-  // forward. Otherwise, new entries could get timestamps far in the future, and client sessions
-  // would expire early.
+  // Suppose the leader's clock suddenly jumps an hour ahead. New entries would be stamped with that
+  // time, and client sessions would expire an hour early. The call to on_time() above makes such a
+  // leader step down, so handle proposals only after that call.
   for (Input& input : inputs) {
     if (auto* propose = std::get_if<Propose>(&input)) on_propose(*propose);
   }

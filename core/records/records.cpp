@@ -27,9 +27,9 @@ constexpr uint64_t kRecordCost = 200;
 // record against one condition, such as "env=prod", costs this many points, plus one for each byte
 // of the record's labels.
 constexpr uint64_t kRequirementCost = 20;
-// How much adding or removing one label counts towards a request's work limit (kCostMax). This
-// includes updating the search index. Warning: a command that changes many labels can run for
-// 100 ms before it reaches the limit.
+// Adding or removing one label costs this many points, which includes updating the search index. A
+// request may spend at most kCostMax points. Warning: even within this limit, a command that
+// changes many labels can run for 100 ms.
 constexpr uint64_t kChangedLabelCost = 100;
 // To find the records with "cpu>4", a request goes through all values of "cpu" in the search index.
 // There may be very many. After this many values, it gives up on the index and checks the condition

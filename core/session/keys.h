@@ -73,9 +73,10 @@ class Keys {
     Origin origin;
     Remembered remembered;
   };
-  // Each client address may store only a limited number of idempotency keys. Commands and questions
-  // ("was my command executed?") count against separate quotas, so that too many commands cannot
-  // block questions. This struct identifies one quota.
+  // Identifies a quota of idempotency keys. Every client address (`origin`) has two quotas:
+  // - One for requests that execute a command.
+  // - One for requests that ask "was my command executed?". It is separate, so that a client can
+  //   still ask after it has sent too many commands.
   struct Share {
     Origin origin;
     // True for requests that only ask "was my command executed?". If the answer is no, the nodes

@@ -32,10 +32,12 @@ struct Remembered {
   // executed any more, and the client can rely on the answer.
   void execute(LogTime now, std::string_view command, LogIndex index, StateMachine& machine);
 
-  // A client may send a request twice, but the command must run only once. So this function puts
-  // the stored answer in `out`, marked as a duplicate. If the client has sent a different command
-  // this time, `out` gets the error kOtherCommand instead. But an empty `command` only asks for the
-  // result, so it always gets the stored answer. A stored kNeverApplied is also always repeated.
+  // Answers a request that we have seen before, so that its command does not run twice. `out` gets
+  // the stored answer, marked as a duplicate, if:
+  // - `command` is the same as the first time, or
+  // - `command` is empty, because the client only wants the result, or
+  // - we have already told the client "never applied".
+  // Otherwise, `out` gets the error kOtherCommand.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

@@ -143,9 +143,9 @@ enum class Outcome : uint8_t {
   kRejected = 3,
 };
 
-// Why a request has failed. Each reason below also lists the outcome that the client normally gets.
-// But if a follower forwarded a write, the outcome may be "unknown" instead: the network may have
-// delivered the write twice, and the leader may have executed one of the copies.
+// A failed request gets two codes: a Reason (why did it fail?) and an Outcome (was it executed?).
+// The comments below say which usually go together. But a write that a follower forwarded may get
+// the outcome "unknown", because the leader may have received it twice and executed one copy.
 enum class Reason : uint8_t {
   kNone = 0,
   // The node is not the leader. ClientResponse::leader_hint names the leader, if it is known. The
@@ -248,8 +248,8 @@ struct ExecuteRequest {
   // The client has received the answers to all requests whose sequence numbers are lower than this.
   // So the nodes no longer need to store these answers.
   uint64_t first_outstanding = 0;
-  // The command for the state machine to execute. It is short-lived, so create it with
-  // Bytes::passing().
+  // The command for the state machine to execute. Create it with Bytes::passing(), which allocates
+  // memory for short-lived data.
   Bytes command;
 };
 
@@ -313,9 +313,11 @@ struct QueryRequest {
 // end, sends it to its own node. After the answer, the program must wait until the node has applied
 // the log up to the read index.
 struct ReadIndexRequest {
-  // The follower's current term, which helps the leader confirm that no newer leader was elected.
-  // By sending it, the follower promises that it has not voted in a later term. It sends 0 if the
-  // term is not on disk yet, or if its log is damaged and it may have forgotten a later term.
+  // The follower's current term. It tells the leader "I have not voted in any later term", which
+  // helps the leader confirm that it has not been replaced. The follower sends 0 if it cannot
+  // guarantee this:
+  // - Its term is not on disk yet.
+  // - Its log is damaged, so it may have forgotten a later term.
   Term term = {};
 };
 
@@ -371,7 +373,7 @@ struct ClientResponse {
   // of this index.
   LogIndex index = {};
   // The term of the log entry at `index`, or 0 if the node has already deleted that entry.
-  // Together, `term` and `index` form a Token.
+  // Together, `term` and `index` identify a position in the log (see struct Token).
   Term term = {};
   // Only for reads: this answer is out of date by at most this long. For example, an age of 2
   // seconds means that the answer may lack the writes of the last 2 seconds.

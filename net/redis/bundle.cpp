@@ -8,9 +8,9 @@ namespace {
 // When a RedisBundle is cleared, buffers of up to this many bytes are kept, so that the next
 // commands need no new allocation. Larger buffers are freed.
 constexpr size_t kKeptBytes = 256;
-// The server limits the number of commands in progress. But an MGET of many counters needs more
-// memory than a GET, because the cluster stores its long reply in case of a retry. So every 16
-// counters count as one more command.
+// The server limits the number of commands in progress, and large commands count as several: one
+// extra for every 16 counters. For example, an MGET of 32 counters counts as 3. Its long reply
+// takes more memory, because the cluster stores it in case of a retry.
 constexpr size_t kOperationsPerWeight = 16;
 
 void put_value(int64_t value, bool resp3, std::string& out) {

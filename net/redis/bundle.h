@@ -30,9 +30,10 @@ class RedisBundle {
   // Adds an EXISTS command to this bundle. The client will be told how many of the counters in
   // `names` exist. A counter with the value 0 is treated as not existing.
   void add_exists(std::span<const std::string_view> names);
-  // Some commands, such as PING, can be answered without the state machine. Inside a transaction,
-  // their replies must still be sent in order with the others. This function stores such a `reply`,
-  // already encoded for Redis. The reply can be an error. Use this function only in a transaction.
+  // Adds a command to a transaction when its reply is already known, as with PING. Such a command
+  // does not need the state machine, but its reply must be sent in order with the others. `reply`
+  // is already encoded for Redis, and can be an error.
+  // REQUIRES: this bundle is a transaction.
   void add_known_reply(std::string_view reply);
   // Adds all commands of a Redis transaction (MULTI ... EXEC) at once, so that they end up in the
   // same log entry. As in Redis, the client will get their replies in a single array.

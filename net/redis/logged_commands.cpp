@@ -129,8 +129,9 @@ std::string RedisServer::choose_session(Connection& connection, std::string_view
 bool RedisServer::may_join_bundle(const Connection& connection, const RedisCommand& command) const {
   const RedisBundle& bundle = connection.bundle;
   const size_t names = parsed_.arguments.size() - 1;
-  // `names` is the number of counters that the command names. It is 0 for DBSIZE, which counts all
-  // counters. A log entry can only access counters by name, so DBSIZE cannot join the bundle.
+  // `names` is the number of counter names in the command: 2 for "MGET a b", and 0 for DBSIZE,
+  // which is about the whole database. DBSIZE cannot share a log entry with other commands, because
+  // a log entry can only access counters by name.
   return command.kind == RedisCommandKind::kRead && names > 0 && !bundle.empty() &&
          !connection.bundle_sent && !connection.bundle_closed && parsed_.consumed <= kBundleBytes &&
          bundle.read_count() + names <= kReadsPerIncrement * bundle.increment_count();
@@ -182,8 +183,10 @@ void RedisServer::on_bundle_done(Connection& connection, const Client::Done& don
   connection.bundle_sent = false;
   if (connection.fd >= 0) {
     mark_dirty(connection);
-    // The state machine refuses a bundle (kRefused) only if it is a single increment that would
-    // overflow. Even then it produces a reply, which we translate for the Redis client.
+    // In two cases, the state machine has produced a reply, which we translate for the Redis
+    // client:
+    // - kOk: it executed the commands.
+    // - kRefused: the only command was an increment, and it would have overflowed.
     if (done.outcome == Outcome::kOk || done.reason == Reason::kRefused) {
       counts_.errors += bundle.put_replies(done.reply, connection.resp3, connection.out);
     } else {

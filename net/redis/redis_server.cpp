@@ -47,8 +47,10 @@ constexpr Duration kTurnMax = std::chrono::milliseconds(10);
 // responses.
 constexpr Endpoint kReadsEndpoint = RedisServer::kFirstEndpoint;
 
-// A short read usually means that the socket is empty. After these events, it does not: a read also
-// stops just before the end of the stream, and just before TCP's "urgent" data.
+// A read that returns fewer bytes than requested has usually emptied the socket. These events warn
+// us that it may have stopped early instead:
+// - EPOLLRDHUP: the peer has closed its side. A read stops just before the end of the stream.
+// - EPOLLPRI: the peer has sent TCP out-of-band data. A read stops just before that data.
 constexpr uint32_t kStopsReadEarly = EPOLLRDHUP | EPOLLPRI;
 
 }  // namespace
@@ -322,8 +324,10 @@ Time RedisServer::deadline() const {
 void RedisServer::submit(Time now) {
   now_ = now;
   handle_timeouts();
-  // Give each session its own sender address (endpoint), so that the node's answers can be routed
-  // back to the right session. The first address, kReadsEndpoint, is taken by reads, hence the + 1.
+  // The Raft node sends each answer back to the request's Endpoint. To tell the answers apart, we
+  // use different Endpoints:
+  // - kReadsEndpoint for all reads.
+  // - kReadsEndpoint + 1 for the first client session, + 2 for the second, and so on.
   pool_.take_sends([&](uint32_t session_index, ClientRequest&& request) {
     owner_.on_redis_request({Endpoint(kReadsEndpoint.value() + 1 + session_index),
                              endpoint_of(config_.node), std::move(request)});

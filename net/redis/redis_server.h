@@ -202,11 +202,10 @@ class RedisServer final : public FrontEnd {
     bool reads = false;        // waiting for a read index; in the list `readers_` or `asking_`
     bool bundle_sent = false;  // `bundle` was sent to the node and is not answered yet
     bool bundle_closed = false;  // no further command may be added to `bundle`
-    // True if the client has sent WATCH, which Tally does not support. Its next transaction then
-    // fails, rather than run without the protection it expects. The error for WATCH is not enough,
-    // because the client may send the transaction before it reads that error.
-    //
-    // It is EXEC that fails. If MULTI failed, the next commands would run outside any transaction.
+    // A Redis client sends WATCH to protect its next transaction (MULTI, commands, EXEC). Tally
+    // does not support WATCH and returns an error, but the client may already have sent the
+    // transaction. So we set this flag, which makes EXEC fail. Making MULTI fail would not help:
+    // the commands would then run without a transaction.
     bool relies_on_watch = false;
     // The index of this connection's session in the server's session pool. Valid only while the
     // connection has unfinished commands.
@@ -221,9 +220,9 @@ class RedisServer final : public FrontEnd {
     Time read_by;           // reads that have no read index by this time get an error
     Time moved_at;          // while `blocked` is true: when the client last read or sent data
     size_t held_bytes = 0;  // the part of RedisServer::held_bytes_ that belongs to this connection
-    // A client can send many standard Redis commands, such as INCR, without waiting for the
-    // replies. The server collects them here and writes them to the log as one entry.
-    // The bundle is always empty while `slots` holds commands.
+    // Standard Redis commands, such as INCR, that the server will write to the log together, as one
+    // entry. There can be many, because a client need not wait for each reply. Always empty while
+    // the client has a TALLY.* command in progress.
     RedisBundle bundle;
     // The client's TALLY.* commands that are still in progress, oldest first. Each is sent to the
     // cluster separately, so that it can be retried separately.

@@ -83,7 +83,7 @@ class SessionPool {
   // session's sequence numbers and retries.
   struct Session {
     std::unique_ptr<Client> client;
-    // True if `client` has requests to send, and this session is in the list touched_.
+    // True if this session is in touched_, the list of sessions that have requests to send.
     bool touched = false;
   };
   bool is_roomy(uint32_t session_index) const;

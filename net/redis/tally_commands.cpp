@@ -147,11 +147,13 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     execute.identity = keyed;
     return {};
   }
-  // The cluster stores answers in case the client retries. With the option "FIRST 7", the client
-  // says "I have the answers to requests 1 to 6, so you can forget them". Only increments need this
-  // option. For other commands, it defaults to 1, so that nothing is forgotten.
+  // The option FIRST is required for increments, because each one makes the cluster store an answer
+  // for retries. For other commands, it defaults to 1.
+  // - FIRST 7 means "I have received answers 1 to 6, so delete them".
+  // - FIRST 1 means "delete nothing".
   if (!increments && !first) first = 1;
-  // Increments must have the option FIRST, or the stored answers would pile up.
+  // The cluster stores the answer to each increment until the client confirms it with the option
+  // FIRST. Without that option, the answers would pile up. So a missing `first` is a syntax error.
   if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
   if (*first < 1 || *sequence < *first) {
     return "ERR FIRST is 1 or more, and SEQ is FIRST or more: FIRST is the lowest SEQ that you "

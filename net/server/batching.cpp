@@ -14,8 +14,8 @@ constexpr Duration kGatherMax = std::chrono::milliseconds(2);
 // these requests, to write them to disk together. It skips the wait if it has answered more clients
 // than this, because that would take too long.
 constexpr size_t kAnsweredMax = 24;
-// After a commit, the leader waits for as many new requests as it has just committed. A wait is a
-// miss if fewer arrive. After 8 misses in a row, the leader skips most waits.
+// After a commit, the leader waits for as many requests as it has just committed, to write them to
+// disk together. If it fails to get that many 8 times in a row, it mostly stops waiting.
 constexpr uint64_t kMissedMax = 8;
 // Even when waiting for more requests has proved useless, the leader still tries one wait in 64, in
 // case the load has changed.

@@ -26,8 +26,9 @@ constexpr Duration kTellProgress = std::chrono::seconds(1);
 // A log can lose entries, for example when an old backup is restored. To detect this, each node
 // keeps track of how far every node's log has grown. It saves these numbers at least this often.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// When a peer connects or disconnects, this node saves the peer's count of log writes after this
-// delay. The delay gives a newly connected peer time to report it.
+// Peers regularly report how many log writes they have made. This node saves the reports to disk
+// when a peer connects or disconnects. It first waits this long, so that a new peer has time to
+// send its first report.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
@@ -473,9 +474,9 @@ std::string HostedGroup::after_step() {
     progress_due_at_ = next_multiple(at, kTellProgress);
     transport_->tell_progress(batch);
   }
-  // We save each peer's count of log writes, so that we notice if the peer is restored from an
-  // outdated backup: its count goes down. Operators often stop a node to back it up. So save the
-  // counts soon whenever a peer stops or starts.
+  // Suppose that a peer stops after 100 log writes, and returns with only 90 because an old backup
+  // was restored. To detect this, we need the 100 on our disk. Peers are often stopped for backups,
+  // so save these numbers soon after any peer stops or starts.
   if (transport_->take_peer_change()) {
     batches_due_at_ = std::min(batches_due_at_, at + kStoreBatchesSoon);
   }

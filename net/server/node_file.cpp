@@ -326,8 +326,9 @@ bool NodeFile::is_proven(uint64_t batch, std::string_view proof) const {
 }
 
 std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
-  // Record the id of a peer's data directory only for an original member, and only once. For a peer
-  // that was added later, store_members() records the id from the Raft log.
+  // Each peer tells us a random id that identifies its disk. For the nodes that the cluster was
+  // created with, we save the first id that we hear, and never replace it. For nodes added later,
+  // store_members() takes the id from the Raft log instead.
   if (peer_was_added || peer_directory_id(peer) != 0) return {};
   net::NodeFile content = content_;
   set_directory(content, peer, directory_id);
@@ -337,8 +338,9 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
 std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
-  // Add the other members from the Raft log to the ban list, too. The loop above can miss a node
-  // that joined very recently.
+  // This node is going to continue alone, so it must refuse all its former peers. The loop above
+  // has banned the peers that we saved on disk, but a very new member may not be saved yet. So also
+  // ban every other member that the Raft log lists.
   for (const Member& member : members) {
     const bool is_other = member.id != self.id && member.directory_id != 0;
     if (is_other) content.add_left_behind(member.directory_id);

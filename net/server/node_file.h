@@ -114,20 +114,22 @@ class NodeFile {
   // Peers regularly report the number of the last batch that they wrote to their log. This function
   // remembers such a report for the peer with this `directory_id`. It ignores unknown peers.
   void see_peer_batch(uint64_t directory_id, const PeerBatch& batch);
-  // Saves the latest counts of log writes of this node and its peers to disk, so that they survive
-  // a restart. Returns an error message, or an empty string on success.
+  // Saves facts like "I have written 100 batches to my log, and peer 2 has written 90" to disk.
+  // They must survive a restart, so that we can notice if a log shrinks. Returns an error message,
+  // or an empty string on success.
   std::string store_batches();
   // A non-blocking version of store_batches(). Does nothing if the previous write is still running.
   // If a write fails, the next call returns the error.
   std::string begin_storing_batches();
 
-  // Peers remember how far this node's log has grown. A malicious peer could invent a higher
-  // number, to make the log look damaged. So this node signs each number that it reports, and this
-  // function returns the signature.
+  // Returns a signature for the statement "I have written `batch` batches to my log". Peers store
+  // the statement and repeat it to us later. Without the signature, a malicious peer could raise
+  // the number, and we would think that we had lost entries.
   // REQUIRES: exists()
   std::string prove_batch(uint64_t batch) const;
-  // Verifies a signature made by prove_batch(). Right after an upgrade from a release without
-  // signatures, it only checks that `batch` is not impossibly large.
+  // A peer says "you once told me that you had made `batch` log writes", and shows our signature as
+  // `proof`. Returns true if the signature is real. Right after an upgrade from a release that did
+  // not sign, we believe the peer unless the number is impossibly large.
   // REQUIRES: exists()
   bool is_proven(uint64_t batch, std::string_view proof) const;
 

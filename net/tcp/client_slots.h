@@ -46,10 +46,10 @@ class ClientSlots {
       : count_max_(count_max), per_origin_max_(per_origin_max) {}
 
   Room find_room(Origin origin) const;
-  // Call this when a client connects from the IP address `origin`. It counts the connection towards
-  // the limits, and returns a handle in `slot`.
-  // REQUIRES: find_room() has found room. If it named a connection to close, call leave() for that
-  // connection first.
+  // Registers a new connection from the IP address `origin`, so that it counts towards the limits.
+  // Fills in `slot`, which the caller keeps to refer to the connection later.
+  // REQUIRES: find_room() has found room. If another connection must be closed to make that room,
+  // call leave() for it first.
   void enter(uint64_t connection, Origin origin, Slot& slot);
   // Records that the connection was active just now.
   void touch(const Slot& slot);

@@ -110,11 +110,11 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
   Inbound* inbound = find_inbound(envelope.to.value());
   if (inbound == nullptr || !inbound->connection->is_open()) return;
   if (!inbound->dirty && !dirty_.empty()) {
-    // We are moving on to a new client. Answers usually come grouped by client, so the previous
-    // client's answers are probably complete.
+    // Answers usually come in the order A, A, A, B, B. So when we see the first answer for client
+    // B, we are probably done with client A. Find A's connection.
     const auto previous = inbound_.find(dirty_.back());
-    // If many answers are queued for the previous client, send them now. It can then process them
-    // while the node answers other clients.
+    // If at least kEarlyBytes of answers are queued on the `previous` connection, send them right
+    // away. Its client can then work on them while the node answers other clients.
     if (previous != inbound_.end() && previous->second.connection->queued_bytes() >= kEarlyBytes) {
       previous->second.connection->send_early();
     }
@@ -406,8 +406,9 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
     // command. So keep the connection open until its next message shows whether it is such a
     // command.
     inbound.without_slot = true;
-    // A client with normal requests sends nothing until its handshake is answered. So do not wait
-    // for its next message, but refuse it now.
+    // Refuse the client right now if it has said that it wants to read or write data, because the
+    // node is full. Waiting for its next message would be pointless: it sends nothing until we
+    // answer its handshake.
     if (hello.has_requests()) refuse_without_slot(inbound, group_id);
     return;
   }

@@ -417,9 +417,9 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
 
 // Returns the time at which this node gives up its current attempt to connect to `peer`.
 Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
-  // The timeout is only for connections that have never worked. Several Raft groups can share a
-  // connection. Once the peer has accepted the handshake of any group, ours may just be queued
-  // behind large messages. So wait without a limit.
+  // Several Raft groups can share one connection, and each sends its own handshake. This group's
+  // handshake can be slow, because it may be queued behind another group's large messages. So if
+  // any group's handshake has succeeded, the connection works, and we wait without a limit.
   if (link.ready || link.outbound->greeted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
     // If this is the peer's only address, keep waiting for DNS. Otherwise, set a timeout, so that
@@ -528,8 +528,8 @@ void Transport::on_outbound_broken(Outbound& outbound, const std::string& why) {
   const TlsTrouble trouble = outbound.connection->tls_trouble();
   link.plain_next = port_.config().allows_plain && trouble != TlsTrouble::kNone;
   if (trouble != TlsTrouble::kNone) link.certificate_failed = trouble == TlsTrouble::kCertificate;
-  // `asked` means that the peer may have read our handshake, and may remember this node. After a
-  // certificate error, it cannot have read anything. So clear the flag.
+  // `asked` means "we have asked the peer to accept us, so it may have stored our id". If TLS
+  // rejected a certificate, our request never reached the peer, so the flag must be false.
   if (trouble == TlsTrouble::kCertificate) link.asked = false;
   fail_link(peer, link, why);
 }
@@ -570,9 +570,9 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     fail_link(peer, link, error);
     return;
   }
-  // We regularly send our peers a signed count of our log writes, and the peer has now sent the
-  // last one back. If it is higher than our current count, we have lost entries. Check the
-  // signature, so that a lying peer cannot fake such a loss.
+  // We regularly tell each peer "my log has 100 writes", and sign that. In its reply, the peer
+  // repeats our last report. If our log now has only 90 writes, we have lost entries. Check our
+  // signature first, so that a lying peer cannot cause a false alarm.
   if (node_file_.is_proven(reply.known_batch(), reply.known_batch_proof())) {
     known_batch_ = std::max(known_batch_, reply.known_batch());
   }
@@ -667,8 +667,9 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   return error;
 }
 
-// Checks whether `answer` tells a client the result of opening a session. If so, updates the
-// session count, and puts back the client's id, which begin_session() had replaced.
+// To recognize the answer to an "open session" request, begin_session() replaces the client's id
+// with a temporary one. If `answer` is such an answer, this function restores the client's id, and
+// updates the session count of the client's IP address.
 void Transport::finish_opening_session(Envelope& answer) {
   // `openings_` holds the unanswered requests to open a session.
   const auto opening = openings_.find(answer.to.value());

@@ -105,8 +105,8 @@ class Judge {
       Part& part = parts_[counter];
       result_.states_visited += part.states_visited;
       if (part.answer == Answer::kViolation) {
-        // One violation is enough to fail the whole check. We must stop here, because the later
-        // counters may not have been checked at all.
+        // Stop at the first violation, because one is enough to fail the whole check. The checker
+        // may have skipped the remaining counters, so their results would be meaningless.
         note(CheckResult::Verdict::kViolation, part.why);
         return false;
       }

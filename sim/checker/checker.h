@@ -63,9 +63,9 @@ struct CheckResult {
   // The number of operations that got no answer, but that the checker assumes took effect. Always 0
   // unless the verdict is kOk.
   uint64_t unknown_used_count = 0;
-  // An unanswered increment may still take effect later, so the checker must accept values with or
-  // without it. This field counts those that the checker did not need to explain the history. The
-  // more there are, the weaker the check.
+  // The number of unanswered increments that, as far as the checker can tell, have not taken
+  // effect. A high number means a weaker check: each of them could still take effect at any time,
+  // so a wrong value is more likely to look valid.
   uint64_t unknown_unspent_count = 0;
   uint64_t states_visited = 0;  // the number of search steps for all counters together
   // Explains why the verdict is not kOk. The text names the counter, the operations involved, and

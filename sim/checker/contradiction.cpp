@@ -96,9 +96,10 @@ class ContradictionFinder {
     states_left_ -= std::min(states_left_, cost);
   }
 
-  // Copies the history to weaker_, but keeps only the results of the operations in `kept`. All
-  // other results become unknown, so they cannot cause a violation. Other reads and rejected
-  // increments are left out, because they do not change the counter.
+  // We want to know whether the operations in `kept` are enough to cause a violation. So this
+  // function copies the history to weaker_, and erases the results of all other operations. Reads
+  // and rejected increments do not change the counter, so without a result, they are simply
+  // dropped.
   void weaken(const std::vector<uint32_t>& kept) {
     weaker_.clear();
     weaker_.history = ops_.history;
@@ -119,9 +120,9 @@ class ContradictionFinder {
       weaker_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // Now copy the successful increments outside `kept`, marked as "may or may not have happened".
-    // We cannot omit them: a read that returned 5 would look wrong without the increments that led
-    // to 5.
+    // We want to ignore the results of all operations that the caller did not select. But if we
+    // dropped a successful increment, a later read that saw it would look wrong. So copy such
+    // increments as if they had timed out: they may or may not have happened.
     for (const Completed& op : ops_.completed) {
       // The operations that we are checking had all finished by the time `ret_max`. An increment
       // that started later cannot have affected them, so skip it.

@@ -192,8 +192,9 @@ class ChainFiller {
     return true;
   }
 
-  // Tries to raise the counter by exactly `amount`, using unanswered increments. Returns false only
-  // if the checker has run out of steps or memory.
+  // Looks for unanswered increments that add up to exactly `amount`, and records them as a possible
+  // solution. Finding none is not an error. Returns false only if the checker has run out of steps
+  // or memory.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
     if (!budget_.spend() || !budget_.make_room(used_, levels_.size()) ||
         !budget_.make_room(nodes_, 1)) {
@@ -305,8 +306,9 @@ class ChainFiller {
   // The leaves of the search tree that are still worth exploring, as indexes into nodes_. The next
   // step of the search continues from each of them.
   std::vector<uint32_t> frontier_;
-  // The results of the current search step, grouped by counter value. Each entry lists the search
-  // nodes that have reached one value. The key is that value as a height (see fill.h).
+  // The partial solutions that were just found, grouped by the counter value that they reach. For
+  // example, {8: [3, 4]} means that nodes_[3] and nodes_[4] both reach 8. The values are stored in
+  // unsigned form, as "heights" (see fill.h).
   std::map<uint64_t, std::vector<uint32_t>> by_height_;
 };
 

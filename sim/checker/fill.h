@@ -75,8 +75,9 @@ struct Filling {
 
 // Says where fill_chain() or fill_any() failed.
 struct FillFailure {
-  // The index of the element of `stages` at which the search failed. After kViolation, no choice of
-  // increments satisfies both this stage and all earlier ones.
+  // The index in `stages` of the counter increase that the search failed to explain. If the result
+  // is kViolation, no choice of increments can explain this increase together with all earlier
+  // ones.
   uint32_t stage = 0;
 };
 
@@ -98,11 +99,12 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// The counter went up several times (`stages`), and unanswered increments (`pool`) must be the
-// cause. This function picks increments that add up to each increase, and returns its result like
-// fill_chain(). It is slower, but also accepts deltas that do not divide one another, like 3 and 5.
-// REQUIRES: the size of each increase is known exactly, and both lists are sorted by time (ties in
-// `pool` by index).
+// Suppose that the counter rose by 8, and increments by 3 and by 5 got no answer. This function
+// concludes that both took effect. It does this for every rise in `stages`, choosing from the
+// increments in `pool`. It reports its result like fill_chain(), which is faster but needs sizes
+// that divide one another.
+// REQUIRES: the size of each rise is known exactly; both lists are sorted by time (ties in `pool`
+// by index).
 Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                 Filling& filling, FillFailure& failure);
 

@@ -84,8 +84,9 @@ constexpr std::array<Pass, 4> kPasses = {{{2, 8, 64, 100},
                                           {4, 64, 256, 10'000},
                                           {kNoLimit, kNoLimit, kNoLimit, kNoLimit}}};
 
-// One part of a sum: `count` increments of the same size, classes_[cls].delta. In 10 + 1 + 1, the
-// two 1s may be stored as one Part or as two.
+// The search writes an amount as a sum of increments, such as 12 = 1 * 10 + 2 * 1. A Part is one of
+// these products: `count` times the increment size number `cls` (an index into classes_). The same
+// size may appear in several Parts.
 struct Part {
   uint32_t cls;
   uint32_t count;
@@ -151,7 +152,8 @@ class AnyFiller {
         return Answer::kViolation;
       }
     }
-    // Not reached. The last pass skips no combination of increments, so the loop always returns.
+    // Unreachable: the last iteration of the loop tries all combinations of increments, and so
+    // always returns an answer.
     return Answer::kUndecided;
   }
 
@@ -376,9 +378,9 @@ class AnyFiller {
     // The loop above may have made the vector `choice` larger. Its memory counts towards the
     // checker's memory limit.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
-    // If we now need more memory than we have reserved, reserve the difference. Give up if that
-    // would exceed the memory limit. frame.held_bytes also includes the frame's fixed overhead, so
-    // we may reserve as little as half of the real size. That is accurate enough.
+    // Reserve more memory if the vector has outgrown our reservation, and give up if the memory
+    // limit does not allow that. The reservation covers only the vector or the frame's fixed
+    // overhead, whichever is larger. That is at least half of their sum, which is accurate enough.
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
       frame.held_bytes = bytes;
@@ -478,8 +480,9 @@ class AnyFiller {
   bool extend(const Pass& pass, size_t size, uint64_t amount, size_t begin) {
     if (!budget_.spend()) return false;
     if (size == 1) {
-      // Look for a single unused increment that adds exactly the missing `amount`. This lookup is
-      // cheap, so it includes old increments too.
+      // We need one more unused increment, and it must add exactly `amount`. That takes only one
+      // cheap lookup. So we search all increments here, whereas the loop below saves time by trying
+      // only recent ones.
       const size_t c = class_of(amount);
       if (c < classes_.size() && c <= choice_.back().cls && classes_[c].delta == amount &&
           classes_[c].left() > taken_of(c)) {
@@ -526,9 +529,10 @@ class AnyFiller {
   // returns true.
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
-    // We want to prove that no set of increments adds up to `amount`. So we must consider every
-    // increment that was sent by the deadline. Count them, grouped by the value that they add.
-    // Another gap may need some of them, but counting too many never causes a false violation.
+    // Count the increments that were sent early enough to contribute to `amount`, with one count
+    // per delta. To prove that no combination adds up to `amount`, we must not miss any. So include
+    // even those that may be needed elsewhere in the history. Counting too many never makes us
+    // reject a correct history.
     std::vector<uint64_t> counts(classes_.size(), 0);
     for (const PoolOp& op : pool_) {
       if (op.invoke > stages_[stage].limit) break;
@@ -609,11 +613,13 @@ class AnyFiller {
   // A hash of the increments picked so far, for looking up dead ends quickly. Picking 2 and then 5
   // gives the same hash as picking 5 and then 2.
   uint64_t used_hash_ = 0;
-  // The increment amounts that the search will try, as indexes into classes_. Trying every amount
-  // is slow, so the search starts with only a few. The last pass does not use this list.
+  // A shortlist of increment amounts for the search to try, because trying every amount is slow.
+  // Each element is an index into classes_, which holds all amounts. The final, exhaustive search
+  // ignores this shortlist.
   std::vector<uint32_t> candidates_;
-  // A table of the unused increments that could help to fill the current gap, largest first. For
-  // example: two increments by 5, then one by 3. Only the last pass uses this table.
+  // Lists which increments the search can still pick to explain why the counter rose, such as "+5
+  // twice, +3 once". Sorted largest first. Used only when the search falls back to trying every
+  // combination.
   std::vector<AvailableDelta> available_deltas_;
   // The combination of increments that extend() is building.
   Choice choice_;

@@ -406,8 +406,9 @@ Conflict find_overlap(const History& history) {
     return history[position].return_ns.value_or(std::numeric_limits<int64_t>::max());
   };
   Conflict found;
-  // The loop goes through each client's operations in the order in which they began. `longest`
-  // remembers the one that ends last so far, because the next operation must not begin before that.
+  // A client must not start an operation until all its earlier ones have ended. To check this, the
+  // loop visits each client's operations in order of start time. `longest` is the index of the
+  // earlier operation with the latest end time.
   size_t longest = 0;
   for (const size_t position : positions) {
     const Operation& a = history[longest];

@@ -20,8 +20,9 @@ class Axis {
     // Where to draw the start of an operation that is invoked at `time`, in pixels from the left
     // edge of the picture.
     int64_t begin;
-    // The x-coordinate, in pixels, at which to draw the end of any operation that returns at
-    // `time`. This equals `begin`, unless an operation that took no time needs room for its label.
+    // Where to draw the end of an operation that returns at `time`, in pixels from the left edge.
+    // This is normally the same as `begin`. But if an operation both starts and ends at `time`,
+    // this is further right, so that its bar is wide enough for a label.
     int64_t end;
   };
 

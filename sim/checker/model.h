@@ -38,9 +38,9 @@ struct Completed {
 
 // An increment that the server rejected, because the new value would have been out of bounds.
 struct Rejected {
-  // The counter cannot have been in this inclusive range when the server rejected the increment,
-  // because the increment would then have succeeded. For example, if "add 1, but do not exceed 10"
-  // was rejected, the counter cannot have been 9 or less.
+  // The rejection rules out the counter values from forbidden_low to forbidden_high, inclusive. At
+  // these values, the server would have accepted the increment. For example, rejecting "add 1, but
+  // do not exceed 10" rules out 9 and below.
   int64_t forbidden_low;
   int64_t forbidden_high;
   int64_t invoke;

@@ -145,9 +145,9 @@ void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) 
     // that it reaches 5 by time 20.
     if (refusal.ret >= limit && !stages_.empty()) continue;
     limit = refusal.ret;
-    // Record how high the counter must have been when the refusal returned. For example, "add 1,
-    // but not above 5" succeeds at values up to 4, so a refusal shows that the counter had reached
-    // 5.
+    // Record the minimum value that the counter must have had when the client learned of the
+    // refusal. For example, if "add 1, but do not exceed 5" was refused, the counter was at least
+    // 5. At 4 or less, the increment would have succeeded.
     stages_.push_back({.from = gap.from,
                        .low = refusal.high + 1,
                        .high = gap.to,
@@ -206,8 +206,9 @@ Answer MonotoneSolver::check_bounds() const {
   // Give up if an increment that got no reply might have failed because the counter was too low.
   // This solver does not support that case.
   if (!pool_lower_harmless_) return Answer::kNotApplicable;
-  // This solver can handle the upper bounds of unanswered increments in two cases: the bounds are
-  // too high to matter, or they are all equal.
+  // Each increment that got no reply may carry a maximum, as in "add 1, but do not exceed 10". This
+  // solver does not support different maximums for different increments. So return kOk only if the
+  // maximums are too high to matter (first line) or all the same (second line).
   if (gaps_.empty() || gaps_.back().to <= pool_upper_min_) return Answer::kOk;
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }

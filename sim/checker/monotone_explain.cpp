@@ -85,9 +85,9 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   return false;
 }
 
-// An increment can have a lower bound, as in "add 1 only if the result is at least 5". If it has no
-// upper bound, the server may refuse it only while the counter is too low. This function writes the
-// error message for a refusal that came when the counter was already high enough.
+// Writes the error message for a wrongly refused increment of this kind:
+// - It has a minimum but no maximum, as in "add 1 only if the result is at least 5".
+// - The counter was already high enough, so the server had no reason to refuse.
 void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
   why_.blame(refusal.index);
   std::string proof;
@@ -221,8 +221,9 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
       value_at(stages_[first].from), unanswered);
 }
 
-// Reports that the counter jumped beyond the bounds of all unanswered increments. For example,
-// clients only sent "add 1, but do not exceed 10", and yet a read returned 12.
+// Suppose that a read returned 12, and only increments that got no reply could have taken the
+// counter there. But all of them said "add 1, but do not exceed 10". This function writes the error
+// message for such a violation.
 void MonotoneSolver::explain_bounds(const Stage& stage) {
   const std::string goal = explain_goal(stage);
   const std::string from = explain_from(stage);

@@ -22,8 +22,8 @@ struct Refusal {
   // - kEarly: too early, while the counter was still too low for it.
   // - kLate: too late, when the counter was already too high for it.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
-  // A client can make an increment conditional on the counter's value. The server accepts it only
-  // if `low` <= counter <= `high` before the increment. Both limits are stored as unsigned numbers
+  // A client can say "increment only if the counter is currently between `low` and `high`,
+  // inclusive". At any other value, the server refuses. Both limits are stored as unsigned numbers
   // (see MonotoneSolver::height()).
   uint64_t low;
   uint64_t high;
@@ -81,8 +81,8 @@ class MonotoneSolver {
   const Completed& item(uint32_t p) const { return ops_.completed[keys_[p].slot]; }
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(item(p).post); }
-  // Returns the counter's value after the first `count` successful operations, as a height. If
-  // `count` is 0, that is the initial value.
+  // Returns the counter's value after the first `count` successful operations, or its initial value
+  // if `count` is 0. The value is converted to unsigned by height().
   uint64_t height_after(uint32_t count) const { return count == 0 ? initial_ : post(count - 1); }
   std::string words(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return upside_down_ ? "falls" : "grows"; }
@@ -135,9 +135,9 @@ class MonotoneSolver {
   // in pool_, converted by height().
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
-  // An unanswered increment can have a lower bound, such as "the result must be at least 5". If the
-  // counter starts at 5 and only grows, this bound is always met, so the solver can ignore it. This
-  // flag is true if all such bounds are always met.
+  // A client may send "add 1 only if the result is at least 5", and get no reply. That condition is
+  // harmless if the counter starts at 5 and only grows, because it always holds. This flag is true
+  // if all such conditions are harmless, so the solver can ignore them.
   bool pool_lower_harmless_ = true;
   std::vector<Gap> gaps_;
   std::vector<Refusal> refusals_;

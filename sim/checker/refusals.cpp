@@ -8,9 +8,9 @@
 
 namespace tally::sim::checker {
 
-// Binary search for the first successful operation whose result is at least `h`. Returns its index,
-// or item_count_ if there is none.
-// REQUIRES: `h` is a counter value converted to unsigned by height().
+// Like std::lower_bound over the successful operations: returns the index of the first one after
+// which the counter is at least `h`, or item_count_ if there is none. To search for a counter value
+// v, the caller must pass height(v), which is v in unsigned form.
 uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   uint32_t low = 0;
   uint32_t high = item_count_;
@@ -160,9 +160,10 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // Some operation must have made the counter too high for this increment. If none did, the
-    // checker has a bug. Skipping is safe, because verify_linearization() checks the final result
-    // and would catch a wrong order.
+    // This should never happen: the increment was refused because the counter was too high, so some
+    // operation must have raised it that far. If we find none, the checker has a bug. It is still
+    // safe to continue, because verify_linearization() would catch a wrong order in the final
+    // result.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);

@@ -135,9 +135,9 @@ class Search {
   // example, the search may try +2 and +3 together to explain why the counter rose by 5.
   uint64_t combination_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
-    // Cost is measured in visited states, but the work here consists of checking pairs: a possible
-    // next operation, and a kind of unanswered increment. A pair is much cheaper than a state. So
-    // count the pairs, and divide by kPairsPerState.
+    // The search checks each operation that may come next against each kind of unanswered
+    // increment. The product below is the number of these checks. We measure cost in visited
+    // states, and one state costs about as much as kPairsPerState checks. So divide by that.
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
@@ -268,10 +268,11 @@ class Search {
     *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
   }
 
-  // Advances the search by one step, from layer_ to next_layer_. The caller will keep the best
-  // `width` results. If `several` is true, the function always tries combinations of unanswered
-  // increments, which is slow. Otherwise, it tries them only as a last resort. Returns false if the
-  // work limit is reached.
+  // Advances the search by one step: computes the successors of the states in layer_, and stores
+  // them in next_layer_. Returns false if the work limit is reached.
+  // - `width`: how many of the best successors the caller will keep.
+  // - `several`: if true, always try adding up several unanswered increments, which is slow. If
+  //   false, do so only as a last resort.
   bool expand_beam(size_t width, bool several) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -284,8 +285,8 @@ class Search {
     // waste time creating worse ones.
     const uint32_t spent_cap = spent_cap_of(next_layer_, width);
     for (size_t s = 0; s < layer_.states.size(); ++s) {
-      // This loop can append new states to layer_. Only those need expand_completed(), because the
-      // loop above has already called it for the first `state_count` states.
+      // layer_ can grow while we iterate over it. Its original `state_count` states have already
+      // been expanded above, but the newly appended ones have not. So expand the new ones now.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
       if (layer_.states[s].spent_count >= spent_cap) continue;
       // Trying combinations of increments is expensive, so count it against the search's work

@@ -6,9 +6,10 @@
 namespace tally::sim {
 namespace {
 
-// A picture of a long history would be unreadable. So the HTML report shows at most this many
-// operations. If there is no violation, it may add operations that had no effect, such as failed
-// requests, up to twice this number in total.
+// Keeps the picture in the HTML report readable by limiting how many operations it shows:
+// - With a violation: up to this many.
+// - Without one: up to this many, plus operations that had no effect (such as failed requests), for
+//   a total of up to twice this many.
 constexpr size_t kShownMax = 300;
 // When the checker finds a violation, its HTML report shows the offending operations. For context,
 // it also shows up to this many operations before and after each of them.

@@ -111,9 +111,9 @@ void StateSpace::make_start(Layer& layer) {
   scratch_used_.assign(classes_.size(), 0);
   trail_begin_ = 0;
   limit_holds_ = false;
-  // The history may begin with reads that returned the counter's initial value. Reads change
-  // nothing, so it is always safe to put them first. Do that, and store the result as the starting
-  // state.
+  // Create the state from which the search starts, and add it to `layer`. If the history begins
+  // with reads that returned the counter's initial value, settle() marks them as done first. That
+  // is always safe, because reads change nothing.
   settle();
   add_scratch(layer, 0);
 }
@@ -142,9 +142,11 @@ void StateSpace::enable() {
   }
 }
 
-// Marks reads and rejected increments as done if their answers match the counter's current value.
-// Returns true if there were any. Also refreshes scratch_candidates_, which is valid only after a
-// call that returns false.
+// Marks these operations as done, and returns true if there were any:
+// - reads that returned the counter's current value
+// - rejected increments that would be out of bounds at the current value
+// Also updates scratch_candidates_. Call this function until it returns false before using that
+// list.
 bool StateSpace::take_observers() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
@@ -417,8 +419,9 @@ uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128
   const AmbiguousClass& cls = classes_[c];
   const __int128 count = missing / cls.delta;
   const uint32_t used = layer.used[s * classes_.size() + c];
-  // To raise the counter by 6 in steps of 2, we need three unused increments. Give up if we have
-  // too few, or if the steps do not add up exactly. The caller handles the case of a single step.
+  // Suppose that the counter must rise by 6 (`missing`), and each increment adds 2 (`delta`). Then
+  // we need 3 increments (`count`). Return 0 if one increment is enough (the caller handles that
+  // case), if the division leaves a remainder, or if too few unused increments are left.
   if (count < 2 || count * cls.delta != missing || count > cls.invokes.size() - used) return 0;
   const uint32_t whole = static_cast<uint32_t>(count);
   // `limit` is the deadline for these increments to take effect. Fail if the last of them had not
@@ -438,8 +441,10 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   const State state = layer.states[s];
   for (size_t i = 0; i < state.pending_count; ++i) {
     const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
-    // The code below tries to bring the counter to the value that `op` saw. Skip `op` if the
-    // counter already has that value, or if `op` was rejected and so reported no value.
+    // The code below looks for increments that lead from the current counter value (state.value) to
+    // the value that `op` saw (op.pre). Skip `op` in two cases:
+    // - It was rejected, so we do not know which value it saw.
+    // - The two values are already equal.
     if (op.kind == SearchOp::Kind::kRejected || op.pre == state.value) continue;
     // The counter is, say, 3, but `op` read 5. Perhaps an increment of +2 timed out but still took
     // effect. Look up the timed-out increments that match the difference.
@@ -484,10 +489,10 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   }
 }
 
-// Suppose that a read returned 5, but the counter is only 3. The caller has found timed-out
-// increments (`batch`) that add the missing 2. This function applies them, then the read, and saves
-// the new state. `i` is the read's position in the state's pending list. A successful increment can
-// take the place of the read.
+// Suppose that the counter is 3, but a read or a successful increment saw 5. The caller has found
+// timed-out increments that add the missing 2, and passes them in `batch`. This function applies
+// them, then applies the operation that saw 5, and saves the new state. That operation is number
+// `i` among those that may come next.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
   // `p` is the index in ops_ of the operation that we want to execute.

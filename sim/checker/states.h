@@ -94,9 +94,9 @@ struct State {
   // The earliest return time among the operations that still have to be executed. An operation that
   // started after this time cannot come next.
   int64_t limit = 0;
-  // The search prefers states that execute the oldest increments first. Such states have a low
-  // value here, which is the sum of the executed increments' return times (scaled down). An old
-  // increment should go first because it blocks more operations.
+  // The sum of the finish times (scaled down) of all increments that this state has applied. The
+  // search prefers states with a low sum, because they have applied the oldest increments first.
+  // Putting off an old increment is bad, because many later operations have to wait for it.
   uint64_t lateness = 0;
   // The search looks at the operations in order of start time. This is the index of the first one
   // that it has not considered yet.
@@ -120,9 +120,9 @@ struct Layer {
   // Every search state needs a list of the operations that may come next. To avoid one allocation
   // per state, all these lists share this vector. Each element is an index into StateSpace::ops().
   std::vector<uint32_t> pending;
-  // Each search state has a list of increments to try next. Allocating a vector for every list
-  // would be slow. So all the lists are concatenated here. Each element is a position in that
-  // state's own pending list.
+  // The increments that each search state can try next. An increment is stored as a position in the
+  // state's list of pending operations. All states share this one vector, one list after another,
+  // because allocating a vector per state would be slow.
   std::vector<uint32_t> candidates;
   // How many unanswered increments of each kind have taken effect in each state. This is a table
   // with one row per state, stored row by row.
@@ -279,14 +279,14 @@ class StateSpace {
   // The search builds a new state here before it decides whether to keep it. The scratch_* vectors
   // below belong to this state.
   State scratch_;
-  // True if the cached value scratch_.limit is up to date. If false, enable() recomputes the value
-  // before using it. Code that removes the pending operation with the earliest return time must
-  // clear this flag.
+  // True if the cached value scratch_.limit is up to date. That value is the earliest return time
+  // of all pending operations. So if you remove the operation with that return time, you must set
+  // this flag to false. enable() then recomputes the value before using it.
   bool limit_holds_ = false;
   std::vector<uint32_t> scratch_pending_;
-  // The search collects here the increments that it can try next. To save time, this vector never
-  // shrinks, so do not rely on its size(). The number of valid elements is
-  // scratch_.candidate_count. Each element is a position in scratch_pending_.
+  // The increments that the search can try next, as indexes into scratch_pending_. Only the first
+  // scratch_.candidate_count elements are valid. Do not rely on size(), because we never shrink
+  // this vector, to save time.
   std::vector<uint32_t> scratch_candidates_;
   std::vector<uint32_t> scratch_used_;
   // Temporary buffers. They are members only so that their memory is reused between calls.

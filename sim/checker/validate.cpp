@@ -209,7 +209,8 @@ class Replay {
   std::vector<bool> seen_;
   std::vector<const std::string*> counters_;
   int64_t value_ = 0;
-  // The latest start time among this counter's replayed operations, minus the clock error.
+  // The latest start time of any operation that we have checked so far on this counter. Clocks are
+  // not exact, so we subtract the maximum clock error as a tolerance.
   Wide invoke_max_ = 0;
 };
 

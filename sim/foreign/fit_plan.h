@@ -13,8 +13,8 @@ bool is_allowed(const System& system, FaultKind kind);
 // Adapts `params` to the system under test. Switches off the kinds of faults that the system does
 // not allow. Also calls System::adjust(), in which the system can change any other parameter.
 void fit_params(const System& system, Params& params);
-// Returns the default parameters for the system that `run` tests. They describe a calm run, which
-// has no faults.
+// Returns the default parameters for a calm (fault-free) run. They depend on which system we are
+// testing, so pass the current run's parameters as `run`.
 Params calm_params_for(const Params& run);
 // Adapts the faults in `plan` so that they work for `system`. Removes all faults that `system` does
 // not allow. If a fault is triggered by a Tally-specific event, replaces the trigger with a general

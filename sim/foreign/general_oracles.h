@@ -38,8 +38,9 @@ class GeneralOracles final : public Oracles {
  private:
   // An entry that at least one node has committed.
   struct Committed {
-    // The first node known to have committed this entry, or kNoNode if none is known yet. That
-    // happens if a node commits the entry and replaces it with a snapshot in the same step.
+    // The first node known to have committed this entry. It is kNoNode if we have not seen the
+    // entry yet: a node can commit an entry and immediately replace it with a snapshot, before we
+    // get to read its log.
     NodeId node;
     // The term in which that node committed the entry.
     Term committed_in;

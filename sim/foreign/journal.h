@@ -30,8 +30,9 @@ class Journal {
   // Call this every time the node wakes up. If records are waiting and the journal is not busy, it
   // starts writing them to disk.
   void flush();
-  // Call this whenever the disk reports that a request with the journal's token has succeeded. If
-  // the disk reports a failure, stop the node.
+  // Call this whenever one of this journal's disk requests succeeds. You can recognise these
+  // requests by the token that you passed to the constructor. If a request fails, stop the node
+  // instead.
   void on_disk_done();
   // Returns true if all added records are durable.
   bool is_durable() const { return waiting_.bytes.empty() && writing_.bytes.empty(); }

@@ -244,9 +244,9 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   faults.set_transfer(1);
   faults.set_aimed_percent(50);
   Params::Raft& raft = *params.mutable_raft();
-  // Turn off automatic snapshots, because they would make all nodes discard their old log entries.
-  // This test needs a new leader that still has them. TAKE_SNAPSHOT faults make only some nodes
-  // discard them.
+  // Set the snapshot thresholds so high that they are never reached. Otherwise, all nodes would
+  // discard their old log entries, and we want a new leader that still has them. Only the nodes
+  // that are hit by a TAKE_SNAPSHOT fault will discard theirs.
   raft.set_snapshot_bytes(1'000'000'000);
   raft.set_snapshot_interval_ms(100'000 * election_ms);
   raft.set_kept_log_bytes(0);
@@ -353,8 +353,9 @@ Params draw_params(uint64_t seed) {
   // - An administrator replaces a node whose data is lost.
   auto& faults = *params.mutable_faults();
   if (params.spares() > 0) {
-    // Start the run without faults, so that some requests succeed. Otherwise, a membership change
-    // followed by disk damage could stop the cluster for good, leaving nothing to check.
+    // No faults during the first 15 election timeouts. This lets some requests succeed, so we have
+    // something to check even if the cluster later fails for good (which disk damage after a
+    // membership change can cause).
     faults.set_calm_start_ms(15 * election_ms);
     faults.set_change_members(swarm.one_of("faults.change_members", {2, 8}));
     if (params.nodes() >= traits_of(NEW_DISK).nodes_min) {

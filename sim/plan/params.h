@@ -18,9 +18,9 @@ Params calm_params();
 // occur (at least one kind). The same seed always gives the same result.
 Params draw_params(uint64_t seed);
 
-// Adjusts `params` for a state machine with large snapshots. If sending them would be too slow to
-// simulate, it makes the nodes take snapshots less often. Call this for every state machine other
-// than the counters.
+// Makes the nodes take snapshots less often, if sending large snapshots would slow down the
+// simulation too much. Call this for every state machine except the default one, which stores
+// counters. The others have larger snapshots.
 void fit_to_larger_state(Params& params);
 
 // Sets one parameter. `assignment` contains its path and its value, such as

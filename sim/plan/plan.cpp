@@ -37,8 +37,9 @@ enum class Aspect : uint64_t {
   kAtWorst,
 };
 
-// A hash salt for the random choice between restarting all nodes and restarting only a majority.
-// Any value works that no other choice uses. draw_healed() uses 0, 1, 2 and so on for the nodes.
+// We hash this key with the seed to decide at random whether to restart all nodes or only a
+// majority. The value 1000 has no special meaning. It only has to differ from the keys of other
+// random choices, such as the per-node keys 0, 1, 2, ... in draw_healed().
 constexpr int64_t kAllHealedKey = 1000;
 
 // Makes the random choices for a run's faults. If all faults shared one random generator, changing
@@ -58,8 +59,9 @@ class Drawer {
     const Params::Faults& faults = params_.faults();
     const auto* descriptor = faults.GetDescriptor();
     const auto* reflection = faults.GetReflection();
-    // Pick a random kind of fault. Kinds with a higher weight in Params::Faults are more likely.
-    // First, add up all the weights. The weight of kind N is in the protobuf field number N + 2.
+    // Add up the weights of all fault kinds, so that we can pick a kind at random. A higher weight
+    // makes a kind more likely. The weights are protobuf fields of Params::Faults: kind N has the
+    // field number N + 2.
     int64_t total = 0;
     for (int kind = FaultKind_MIN; kind <= kLastDrawnKind; ++kind) {
       total += reflection->GetInt64(faults, descriptor->FindFieldByNumber(kind + 2));

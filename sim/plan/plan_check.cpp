@@ -116,14 +116,17 @@ std::string unused_field(const Fault& fault) {
   return {};
 }
 
-// A role, such as LEADER, selects the nodes that a fault hits. Returns true if `a` and `b` are sure
-// to select a common node. A fault must not name the same node twice, so it cannot use both roles.
+// Returns true if a fault that targets both `a` and `b` would be sure to name some node twice,
+// which is not allowed. Each role stands for one or more nodes. For example, LEADER and
+// LEADER_MAJORITY overlap, because both include the leader.
 bool overlap(Role a, Role b) {
   const auto has_leader = [](Role role) {
     return role == LEADER || role == LEADER_MAJORITY || role == LEADER_MINORITY;
   };
-  // Two roles are sure to select a common node if they are equal, or if both include the leader.
-  // The exception is RANDOM_FOLLOWER, because two random picks can be different followers.
+  // `a` and `b` are sure to have a node in common in two cases:
+  // - They are equal. (RANDOM_FOLLOWER does not count, because two random picks can be different
+  //   followers.)
+  // - Both include the leader, such as LEADER and LEADER_MAJORITY.
   return (a == b && a != RANDOM_FOLLOWER) || (has_leader(a) && has_leader(b));
 }
 

@@ -20,9 +20,10 @@ enum class UnknownFields : bool { kRefused = false, kAccepted = true };
 // are counted from 1.
 class TextPlaces {
  public:
-  // Returns where the field `path` is in the text, as "file:line:column: ", or "" if it is missing.
-  // A path looks like "fault[2].target[0].node". If it ends with the name of a list, `index`
-  // selects the element: of("fault", 2) means of("fault[2]").
+  // Finds a field in the text, and returns "file:line:column: ", or "" if the field is missing.
+  // Examples:
+  // - of("fault[2].target[0].node") finds a nested field.
+  // - of("fault", 2) finds element 2 of the list "fault", just like of("fault[2]").
   std::string of(std::string_view path, int index = 0) const;
   // Works like changing into a subdirectory: the returned object looks up names inside `field`. So
   // inside("target").of("node") finds the field "target.node".

@@ -156,8 +156,9 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   // How long the random faults go on.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
-  // Make faults frequent enough that even a short run gets several of them. The gap before a fault
-  // is at most twice the interval, so the first fault begins in the first half of `rest_ms`.
+  // Limit the average time between faults to a quarter of the period with faults (`rest_ms`), so
+  // that even a short run gets several. An actual gap is at most twice the average. So the first
+  // fault comes in the first half of the period.
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
   faults.set_calm_start_ms(middle_ms);

@@ -142,8 +142,8 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   // We save every Nth checkpoint, where N is `stride`. Saving all checkpoints of a long run would
   // make the file too large.
   uint64_t stride = 1;
-  // We use powers of two so that different runs keep checkpoints at the same positions, and can be
-  // compared.
+  // Double `stride` until few enough checkpoints are left. With strides of 1, 2, 4, 8 and so on,
+  // different runs save checkpoints at the same positions, so we can compare the runs.
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
   for (uint64_t i = stride; i <= count; i += stride) {
@@ -195,8 +195,9 @@ Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
     return trail.checkpoints[number * (interval / trail.interval) - 1];
   };
   uint64_t comparable = 0;
-  // We can compare only hashes that were taken at the same event. So one run's interval must be a
-  // multiple of the other's.
+  // Each run saves a hash of its history every so many events, and we can compare only hashes from
+  // the same event. So one interval must be a multiple of the other: for example, every 64 events
+  // and every 256 events.
   if (a.interval > 0 && b.interval > 0 && interval % a.interval == 0 &&
       interval % b.interval == 0) {
     comparable = std::min(a.checkpoints.size() / (interval / a.interval),
@@ -232,9 +233,9 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Part
   // The event at which the first fault, such as a crash, began in the original run. 0 if that run
   // had no faults.
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());
-  // If the replay differed from the original run even before the first fault, it tested something
-  // else. Its success then does not prove that the bug is fixed. If the original run had no faults,
-  // any passing replay counts as a fix.
+  // A passing replay shows that the bug is fixed only if it matched the original run up to the
+  // first fault. If it differed earlier, it tested something else. If the original run had no
+  // faults, there is nothing to match, so every passing replay counts as a fix.
   const bool another_run = !parting.same && parting.first <= first_fault;
   return another_run ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
 }

@@ -45,8 +45,9 @@ VectorClock clock_at(const ClockHistory& history, VirtualTime at) {
   return next == history.begin() ? VectorClock() : std::prev(next)->second;
 }
 
-// Returns the last vector clock in `history`. If that clock is older than `at`, first appends a
-// copy of it for the time `at`.
+// Returns the last entry of `history`, which maps times to vector clocks. If that entry's time is
+// before `at`, the function first copies it to a new entry for `at`, and returns the copy. The
+// caller can then change the clock without overwriting its past value.
 VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
   if (history.empty()) return history[at];
   const auto newest = std::prev(history.end());

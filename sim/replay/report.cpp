@@ -322,8 +322,9 @@ class Report {
     });
   }
 
-  // Adds a row to the HTML report for each client request. The report calls these requests
-  // "operations". Runs with counters use append_operations() instead.
+  // Adds one row per client request to the HTML report's "operations" table. Only runs that do not
+  // test counters use this function. Runs with counters fill the same table with
+  // append_operations().
   void append_requests() {
     append_rows("operations", story_.requests(), [&](const Story::Request& request) {
       append("{},{},{},{},", request.lane, request.begin_ns / 1000,

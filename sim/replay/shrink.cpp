@@ -35,8 +35,9 @@ constexpr uint64_t kOtherSeeds = 24;
 // that is already small is quick to simulate, so it gets this many retries, which is more than
 // usual.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
-// The budget for retrying a run with other seeds, in simulated events. For example, it is enough
-// for 40 retries of a run with 5,000 events. Even a long run gets kOtherSeeds retries.
+// How many events we are willing to simulate when we retry a run with other seeds. For example, a
+// run with 5,000 events is retried 200,000 / 5,000 = 40 times. The minimum is kOtherSeeds retries,
+// however long the run is.
 constexpr int64_t kEventsForSeeds = 200'000;
 // The maximum number of other seeds to try when a simplified run no longer shows the bug.
 constexpr uint64_t kOtherSeedsMax = 80;
@@ -335,9 +336,9 @@ class Shrinker {
     });
   }
 
-  // Normally, removing one message changes the random delays of all later messages, which can hide
-  // the bug. So this function tries a mode in which the delay depends on the send time, not on
-  // earlier messages.
+  // Normally, the messages on a link take their delays from a random sequence, one after another.
+  // If we remove a message, each later message gets its predecessor's delay, and the bug may
+  // disappear. To avoid this, try a mode that picks the delay by send time instead.
   void steady_delays() {
     step_ = "steady delays";
     if (best_.params.steady_ms() > 0 || steady_tries_ == kSteadyTriesMax) return;
@@ -626,9 +627,9 @@ class Shrinker {
     }
   }
 
-  // Removes unneeded operations before `position`, and returns true if there were any. The
-  // operation at `position` contains the log index `index`. Removing operations renumbers the log
-  // entries, so that index is lowered to match.
+  // Removes unneeded operations before `position`, and returns true if it removed any. The request
+  // at `position` refers to a log entry by its number, `index`. Removing earlier operations moves
+  // that entry to a lower number, so the function updates the request to match.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -639,8 +640,9 @@ class Shrinker {
       return removed < index.value && accept_change([&](RunSpec& spec) {
                spec.operations = fewer;
                spec.operations.insert(spec.operations.end(), later.begin(), later.end());
-               // Each removed command moves all later log entries down by one, so lower the index
-               // to match.
+               // Suppose that this request refers to log entry 10 (`index`), and that we have just
+               // deleted 3 earlier commands (`removed`). That entry is now entry 7, so change the
+               // 10 in the request to 7.
                add_to_number(spec.operations[fewer.size()], index, -removed);
              });
     });

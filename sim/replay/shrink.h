@@ -64,8 +64,8 @@ struct ShrinkResult {
   // True if the failing run cannot be made any smaller: removing any one fault, operation or
   // network error makes the failure disappear. False if the time ran out before this was certain.
   bool minimal = false;
-  // Empty, or a message that tells the user that the shrunken run seems to hang, but that we could
-  // not confirm it.
+  // If the bug is a hang, we finally check that the shrunken run really hangs, and is not just
+  // slow. If we cannot confirm that, this message warns the user. Otherwise, it is empty.
   std::string warning;
   std::vector<Without> without;  // one for each remaining fault and noise event
   uint64_t run_count = 0;        // the number of runs that shrinking took

@@ -28,8 +28,9 @@ class Dice {
   uint64_t count_ = 0;
 };
 
-// Returns a random start time for a shorter replay of `spec`. The replay starts near the end
-// (`end_ms`) or just before a late fault.
+// We shorten the run `spec` by cutting off its beginning, and this function picks a random time for
+// the cut. The time is shortly before the end of the run (`end_ms`), or shortly before one of the
+// last faults.
 int64_t draw_begin_ms(const RunSpec& spec, int64_t end_ms, Dice& dice) {
   std::vector<int64_t> times = {end_ms};
   for (const Fault& fault : spec.plan) {

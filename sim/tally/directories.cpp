@@ -95,9 +95,9 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
       behind.push_back(host);
     }
   }
-  // A node in `behind` has an outdated member list. That is harmless if an up-to-date node can
-  // still reach it and send the new list. So remove such nodes from `behind`. If they are still
-  // members, they can then pass the list on to others.
+  // Simulate how the new member list spreads. Each `informed` node sends it to all outdated nodes
+  // that it can reach. Those nodes are no longer `behind`. If they are still members, they join
+  // `informed`, and send the list on in turn.
   for (size_t i = 0; i < informed.size(); ++i) {
     std::erase_if(behind, [&](const TallyHost* host) {
       if (find(*host, *informed[i]) == nullptr) return false;
@@ -127,8 +127,9 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // The sender's disk was replaced while this message was in flight. As in a real network, the
   // message may still arrive.
   if (sent_at < sender.disk_since) {
-    // A real receiver disconnects as soon as it finds out about the new disk. So deliver the
-    // message only if the receiver has not found out yet.
+    // The sender got a new disk after it sent this message. Outside the simulator, a node that
+    // learns of this closes its old connection to the sender, and the message is lost. So deliver
+    // the message only if the receiver has not learned of it yet.
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());
   }
@@ -138,8 +139,8 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // learns the newer one.
   const LogIndex sender_index = sender.lists.own().index;
   const LogIndex receiver_index = receiver.lists.own().index;
-  // For simplicity, the simulated node keeps the received list even if it restarts. A real node
-  // would forget the list, but would soon receive it again.
+  // The node with the older member list gets the other node's newer list. For simplicity, it keeps
+  // that list even across a restart. A real node would forget it, but would soon get it again.
   if (sender_index > receiver_index) receiver.lists.add_report(from.id(), sender.lists.own());
   if (receiver_index > sender_index) sender.lists.add_report(to.id(), receiver.lists.own());
   return true;

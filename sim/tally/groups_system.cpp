@@ -94,8 +94,9 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     if (request.is_read) {
       message.operation = QueryRequest{.query = std::move(request.bytes)};
     } else {
-      // Increments are never forwarded, so this request cannot arrive twice. A random idempotency
-      // key is therefore enough. Let the key expire after 1 ms to keep snapshots small.
+      // The key normally lets the node recognise a repeated request. This request arrives only
+      // once, because we never forward increments to another node. So the key can be random, and
+      // can expire after 1 ms, which keeps snapshots small.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),
                                              .command = Bytes::passing(request.bytes)};

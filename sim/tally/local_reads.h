@@ -27,8 +27,9 @@ namespace tally::sim {
 class TallyHost;
 class Oracles;
 
-// Returns the node in whose process a client runs, or nullopt if the client connects over the
-// network. `lane` identifies one of the client's threads in the recorded history.
+// Most clients connect over the network, but some run inside a node's process. The recorded history
+// gives each client thread a number, `lane`. This function returns the node in which that thread
+// runs, or nullopt if it belongs to a network client.
 std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params);
 
 class LocalReads {

@@ -190,8 +190,9 @@ void NeedlessElections::check_votes(const TallyHost& host, const Watched& node,
 // "pre-vote".
 void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, Candidacy candidacy,
                                    std::string_view kind, Oracles& oracles) const {
-  // A node must not vote for another candidate while it has a working leader. But if the node has
-  // just learned of a newer term, its leader is out of date, so the vote is allowed.
+  // It is a bug if a node votes for another candidate while its leader still works. Skip this check
+  // if the node has just received a higher term than its own, because its leader is then out of
+  // date.
   if (node.told_term > node.hard_state.term) return;
   const bool led = node.leads_term != Term(0);
   const bool followed = node.leader != kNoNode && node.leader != candidacy.first &&
@@ -215,7 +216,8 @@ void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, C
 // `ignored` do not count.
 bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node,
                                     uint32_t ignored) const {
-  // A follower counts if it has answered a message sent during the last election timeout.
+  // A follower counts towards the quorum if it has answered a recent message from the leader.
+  // "Recent" means sent within the last election timeout.
   const Time since = host.clock() - timeout_;
   return host.node().raft().members().quorum_value<bool>([&](NodeId id) {
     const uint64_t number = id.value() - 1;
@@ -255,8 +257,9 @@ void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
 // had a good reason, such as a full disk. `node` is its state from just before.
 void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
                                         Oracles& oracles) const {
-  // The leader may step down if it has lost its quorum. Followers that reported a damaged log in
-  // this term do not count towards the quorum, because we cannot see when their repair ends.
+  // A leader may step down when it has lost its quorum. A follower cannot be part of that quorum
+  // while it repairs a damaged log. This check cannot see when a repair ends, so it ignores every
+  // follower that reported damage in this term.
   if (!is_answered(host, node, /*ignored=*/node.damaged)) return;
   if (has_noted(host, {NoteKind::stepped_down_slow_disk, NoteKind::stepped_down_full_disk,
                        NoteKind::stepped_down_removed})) {
@@ -291,9 +294,9 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
 // timeout.
 void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
                                        Oracles& oracles) const {
-  // If no quorum has answered within the last election timeout, the leader should have stepped down
-  // by now. Followers that once reported a damaged log count here, because they may be healthy
-  // again.
+  // Report a bug if this node is still the leader, although no quorum has answered it within the
+  // last election timeout. Answers from all followers count, even from those that once reported a
+  // damaged log, because the log may have been repaired.
   if (!is_answered(host, node, /*ignored=*/0)) {
     oracles.violate("leadership", "a leader leads on although no quorum answers it",
                     fmt::format("{} leads term {}; no quorum has answered anything that it sent "

@@ -96,8 +96,9 @@ class NeedlessElections {
     // The highest term in the messages that this node has just received, except for messages that
     // Raft requires it to ignore.
     Term told_term;
-    // A leader must step down when it loses contact with a quorum. To check this, we store when it
-    // sent the newest message that each follower has answered, by the leader's clock.
+    // For each follower: the send time of the newest message that it has answered, by the leader's
+    // clock. We use these times to check that a leader steps down when it loses contact with a
+    // quorum.
     std::vector<Time> answered;
     // A bit mask of this leader's followers that currently report a full disk. Bit 0 stands for
     // node 1, bit 1 for node 2, and so on.

@@ -73,7 +73,8 @@ class SharedDisk final : private DiskClient {
     // completes. Several Raft groups share this disk, so their tokens could collide. This function
     // remembers `token` and returns a unique replacement.
     DiskToken remember(DiskToken token) {
-      // Remember the caller too, so that we can report the result to it.
+      // Store the caller (`client_`) along with its token, so that we know whom to notify when the
+      // operation completes.
       whole_.calls_[++whole_.call_count_] = {client_, token};
       return whole_.call_count_;
     }

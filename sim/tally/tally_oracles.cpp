@@ -76,9 +76,10 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const Media before = std::move(watched.media);
-  // The term and vote that the node must remember, unless it reports them as lost. Normally, these
-  // are the last ones it saved. If disk damage erased them, expect the ones from before the damage,
-  // because a backup may have restored them.
+  // The term and vote that the restarted node must have, unless it reports them as lost:
+  // - Normally: the last ones that it saved.
+  // - If disk damage erased them: the ones from before the damage, since a backup may have restored
+  //   them.
   const HardState& promised = watched.votes_lost ? watched.lost.hard_state : before.hard_state;
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
   // term.
@@ -251,8 +252,9 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
 const TallyOracles::Watched& TallyOracles::watched_as(const Member& member) const {
   const Watched& newest = nodes_[member.id.value() - 1];
   for (const Watched& earlier : newest.earlier) {
-    // A directory id of 0 stands for the group's original member. That is the oldest node, which
-    // this loop visits first.
+    // Several nodes may have used this node id, one after another, and the loop visits them oldest
+    // first. If `directory_id` is 0, the member has been in the group from the start, so the first
+    // node is the right one.
     if (member.directory_id == 0 || member.directory_id == earlier.directory_id) return earlier;
   }
   return newest;
@@ -270,9 +272,9 @@ void TallyOracles::undamaged(const TallyHost& host, const std::string& message) 
           fmt::format("{}: {}", name_of(host), message));
 }
 
-// We report a bug if a node votes twice in one term. But a node may vote for itself, and lose that
-// vote to disk damage before anyone else hears of the election. Such a vote does not matter, so
-// this function deletes our record of it.
+// Suppose that a node votes for itself, and disk damage erases the vote before any other node hears
+// of the election. The node may then vote again in that term. This is harmless, but we would report
+// it as a double vote. So this function deletes the first vote from our records.
 void TallyOracles::forget_candidacy(const TallyHost& host, Watched& watched) {
   Term reached;
   for (const Watched& other : nodes_) {
@@ -451,8 +453,9 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
   const Raft& raft = host.node().raft();
   Term claimed;
   if (reply.term < raft.term()) {
-    // Take the entry's term from our last record of the node's log. In the current log, a newer
-    // leader may already have replaced the entry.
+    // Look up the acknowledged entry's term in `watched.terms`, which we copied from the node's log
+    // the last time it ran. Don't use the log itself, because a newer leader may have overwritten
+    // the entry since then.
     if (match <= watched.terms.size()) claimed = watched.terms[match - 1];
   } else if (reply.match_index <= raft.log().last_index()) {
     claimed = raft.log().term_at(reply.match_index);
@@ -614,8 +617,9 @@ bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
     // node with the same id. find_in() also compares the id of the data directory, which differs
     // between the two nodes.
     if (members.is_voter(host.id()) && host.find_in(members) != nullptr) return true;
-    // If the node knew before its current step that this member list is committed, all older lists
-    // are obsolete. Don't search them.
+    // This loop goes through the member lists from newest to oldest. Once a list is committed, the
+    // older ones no longer matter. So stop if the node already knew, before the current event, that
+    // this list is committed.
     if (since <= watched.commit_index) break;
   }
   return false;
@@ -668,8 +672,9 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
 
 // Checks that a quorum has voted for this new leader.
 void TallyOracles::check_elected(const TallyHost& host, const Watched& watched) {
-  // Return early if the group still has its original members and disks. In that simple case, it is
-  // enough that no node votes twice in one term, which check_vote_shown() checks.
+  // check_vote_shown() already checks that no node votes twice in one term. That rules out two
+  // leaders in one term, as long as no member has changed and no disk was replaced. So in that
+  // simple case, return early.
   const bool is_first_group = std::all_of(nodes_.begin(), nodes_.end(),
                                           [](const Watched& each) { return each.earlier.empty(); });
   if (watched.members_at.size() == 1 && is_first_group) return;
@@ -715,14 +720,16 @@ void TallyOracles::check_leader(const TallyHost& host, Watched& watched) {
           {}, {}, LogIndex(count));
 }
 
-// Returns true if the entry is durable on this node's disk, or was durable before damage that the
-// node is still repairing.
+// Returns true if either of these is true:
+// - The entry is durable on this node's disk now.
+// - The entry was durable until the disk was damaged, and the node is still repairing the damage.
 bool TallyOracles::holds(const Watched& watched, LogIndex index, Term term) {
   const auto held = [&](const std::vector<Term>& terms) {
     return index.value() <= terms.size() && terms[index.value() - 1] == term;
   };
-  // A node may acknowledge an entry and then lose it to disk damage. The leader cannot know this,
-  // and is right to commit the entry. So treat the entry as stored while the node repairs its log.
+  // While a node repairs its log, treat the entries that it lost to disk damage as still stored.
+  // The node may have acknowledged them before the damage. The leader cannot know that they are
+  // gone, so committing them is not a bug.
   return held(watched.media.terms) || (watched.repairing && held(watched.lost.terms));
 }
 

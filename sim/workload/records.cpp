@@ -111,8 +111,9 @@ class RecordsModel final : public StateMachine {
       }
       std::istringstream stream(plain);
       stream >> verb >> table;
-      // Read the record's id and optional version, such as "h1@7". A request with labels in braces
-      // has no id, but may still have a version.
+      // Read the record's id with its optional version: "h1@7" means record h1, version 7. If the
+      // request selects records by label instead, as in "{env = a}@7", there is no id. But there
+      // may still be a version to read.
       if (begin == std::string_view::npos || text.substr(end + 1).starts_with('@')) stream >> id;
       const size_t at = id.find('@');
       if (at != std::string::npos) version = std::stoull(id.substr(at + 1));

@@ -18,9 +18,9 @@
 
 namespace tally::sim {
 
-// The simulator sends these commands and queries, and LogWitness (sim/workload/log_witness.h)
-// checks the answers. Keep the number of keys small, because bugs tend to appear when clients use
-// the same data.
+// Generates the commands and queries that the simulator sends to your state machine. LogWitness
+// (sim/workload/log_witness.h) checks the answers. Let your requests use only a few different keys,
+// because bugs tend to appear when clients use the same data.
 struct SimpleWorkload {
   // Returns the bytes of a valid random command. The result must depend only on `random`. If you
   // need more random numbers, derive them with draw() (core/draw.h).

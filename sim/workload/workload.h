@@ -119,9 +119,9 @@ class Workload {
   virtual std::string command_text(std::string_view command) const = 0;
   virtual std::string query_text(std::string_view query) const = 0;
   virtual std::string reply_text(std::string_view reply) const = 0;
-  // If your clients' requests are missing from the picture that `tallysim report` draws, override
-  // this function and add them to `story`. There is no need if judge() stores them in
-  // `result.history`.
+  // There are two ways to get your clients' requests into the picture that `tallysim report` draws.
+  // Either store them in `result.history` in judge(), or override this function and add them to
+  // `story`. One of the two is enough.
   virtual void add_requests_to(Story& story) const { static_cast<void>(story); }
 };
 

@@ -69,8 +69,9 @@ class Cluster {
   // Call this at the end of the run. It reports the results of all local (in-process) reads to the
   // checker, which verifies them.
   virtual void finish_local_reads() {}
-  // Creates a read request from a client on `host` to the node in the same process. Returns nullopt
-  // if local reads have been stopped, or if the system has none.
+  // Creates a local read: a request from a client to the node in its own process, on `host`.
+  // Returns nullopt if local reads have been stopped, or if the system under test does not have
+  // local reads.
   virtual std::optional<Envelope> begin_local_read(const Host& /*host*/) { return std::nullopt; }
 };
 

@@ -496,8 +496,10 @@ bool FaultRunner::acts_on(size_t position, uint32_t number) const {
 // Returns true if the host `number` must stay down because of the fault env_.plan[position].
 bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   const Fault& fault = env_.plan[position];
-  // A fault like "crash at the third sync" (has_ordinal()) restarts the node right away. A MESSAGES
-  // fault only affects the network. So neither keeps a node down.
+  // These faults never keep a node down:
+  // - A fault with an ordinal, like "crash at the third sync", because the node restarts right
+  //   away.
+  // - A MESSAGES fault, because it only affects the network.
   const bool never_keeps_node_down = fault.has_ordinal() || fault.kind() == MESSAGES;
   // Some faults take the node down immediately. Others, such as "crash at the next sync", take it
   // down only once they have been triggered (`hit`).
@@ -574,8 +576,9 @@ void FaultRunner::after_node_end(Host& host, Host::End end) {
     count_fired(position);
     if (fault.has_ordinal()) env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
-  // If the node has shut itself down, for example after a disk error, schedule a restart. Normally,
-  // the node restarts when the fault ends, but the fault may be over already.
+  // An injected fault, such as a disk error, can make a node shut itself down. Normally, we restart
+  // the node when that fault ends. But the fault may have ended already, so schedule a restart
+  // here.
   if (end == Host::End::kStopped) {
     // This event does nothing if a fault still requires the node to stay down.
     env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());

@@ -106,9 +106,10 @@ void FaultRunner::give_up(size_t position, const std::string& reason) {
                                  trigger_text(fault.trigger()), reason));
 }
 
-// A fault can wait for a condition such as "a leader exists". Returns true if the condition holds
-// now, and remembers the host that met it, if any.
-// REQUIRES: the fault is not triggered by a trace event (count_note() handles those).
+// Some faults begin only when a condition holds, such as "a leader exists". This function returns
+// true if it holds now. It also remembers which host, if any, made it true.
+// REQUIRES: the fault waits for a lasting state, not for a one-time event in the trace.
+// count_note() handles events.
 bool FaultRunner::holds(size_t position) {
   const Condition& condition = env_.plan[position].trigger().when();
   Ongoing& ongoing = ongoing_[position];

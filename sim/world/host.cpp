@@ -133,8 +133,8 @@ bool Host::on_disk(uint64_t operation) {
   return request_wake();
 }
 
-// Wakes the node to handle new input, either at once or after a short random delay. Returns true
-// only if the node ran during this call and is still alive.
+// New input has arrived for the node. Either run the node now, or wait a short random time so that
+// it can handle several inputs together. Returns true only if the node ran now and is still alive.
 bool Host::request_wake() {
   if (crashing_ || !has_node()) return end_callback();
   const int64_t grouping_us = env_.params.raft().grouping_us();
@@ -198,8 +198,8 @@ void Host::set_deadline(Time deadline) {
 // Makes sure that a timer event is scheduled at or before the node's deadline.
 void Host::rearm() {
   if (deadline_ == kNever) return;
-  // first_at_or_after() needs a slow division. We can skip it if a timer is already set to fire
-  // before the deadline, because no new timer is needed then.
+  // No new timer is needed if one is already set to fire before the deadline. Check this first, to
+  // avoid the slow division in first_at_or_after().
   if (timer_at_ != VirtualTime::max() && local(timer_at_) < deadline_) return;
   const VirtualTime at = std::max(first_at_or_after(deadline_), env_.queue.now());
   // Nodes postpone their deadlines all the time, and a new timer event for each change would flood

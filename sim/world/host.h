@@ -126,8 +126,9 @@ class Host : public tally::Clock, private SimDiskHost {
   // Says when the simulator should crash this host. A crash can happen before a disk write, after a
   // write, before a sync, or after a sync. The enum DiskPoint names these four moments.
   struct CrashPoints {
-    // There is one flag for each DiskPoint. If a flag is set, the host crashes at the next such
-    // moment.
+    // The host can crash before or after a disk write, and before or after a sync. Each of these
+    // four points (see DiskPoint) has a flag here. Set a flag to crash the host the next time it
+    // gets there.
     std::array<bool, 4> next{};
     // The host counts its disk writes and syncs over the whole run. It crashes when a count reaches
     // a number listed here. For example, ordinals[kBeforeSync] = {3} means "crash just before the
@@ -142,9 +143,9 @@ class Host : public tally::Clock, private SimDiskHost {
   // REQUIRES: the host has crashed during a disk call at least once.
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
-  // Each function below passes an event to the node. It returns true only if the node ran during
-  // the call and is still alive. In that case, last_notes() says what the node did. The node may
-  // also handle the event later, together with others.
+  // Each function below passes an event to the node. It returns true only if the node handled the
+  // event immediately and is still alive; last_notes() then says what the node did. If the node
+  // leaves the event for later, to handle it together with others, the function returns false.
 
   bool on_deliver(Packet&& packet);
   bool on_timer(uint64_t generation);
@@ -218,9 +219,9 @@ class Host : public tally::Clock, private SimDiskHost {
   // Returns what the node reported when it last ran, such as "became leader". These reports appear
   // in the trace.
   virtual const std::vector<Note>& last_notes() const = 0;
-  // The trace has lines such as "its timer went off -> became candidate". `causes` is the text
-  // before the arrow. This function returns the text after the arrow, which need not repeat
-  // `causes`.
+  // A trace line shows a cause and its effect, as in "its timer went off -> became candidate". This
+  // function gets the left side in `causes`, and returns the right side. It may omit details that
+  // the left side already mentions.
   virtual std::string step_text(const std::string& causes) const = 0;
 
   // Returns the current time on this host's own clock, which may be wrong.
@@ -291,8 +292,9 @@ class Host : public tally::Clock, private SimDiskHost {
 
   // The time at which the node's timer should expire, on this host's own clock.
   Time deadline_ = kNever;
-  // When the scheduled timer event will fire, in simulated time. This can be before the node's
-  // deadline. VirtualTime::max() if no event is scheduled.
+  // The simulated time of the next timer event, or VirtualTime::max() if none is scheduled. The
+  // event may come before the node's deadline: if the node moves its deadline from 100 ms to 150
+  // ms, the event stays at 100 ms.
   VirtualTime timer_at_ = VirtualTime::max();
   // The serial number of the newest timer event. Resetting the timer can leave old events in the
   // queue, so the host ignores any timer event with a different number.

@@ -84,9 +84,9 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  // Check whether the undamaged nodes can elect a leader. Usually, it is enough to ask whether they
-  // form a quorum. But nodes can disagree about who the members are, so also check whether any
-  // candidate could win (can_elect_leader()).
+  // Can the undamaged nodes elect a leader? Usually they can if they form a quorum. But nodes may
+  // have different member lists, and so different ideas of a quorum. So can_elect_leader() also
+  // checks whether any candidate could win with its own list.
   if (env_.oracles.are_quorum(whole) || can_elect_leader()) {
     // Some disk damage (a lost term and vote) can be repaired only if all other nodes are healthy.
     // `all` is true if they are.
@@ -309,7 +309,9 @@ bool LivenessPhase::give_up_on_left_behind() {
         fmt::format("n{} cannot rejoin: it knows none of the running members", number + 1));
     std::erase(healed_, number);
   }
-  // A node that has lost its term and vote can be repaired only with the help of all other voters.
+  // A node that has lost its term and vote cannot be repaired unless all other voters help. But the
+  // loop above has found a node that will never be back. So we can no longer expect the repair:
+  // drop the damaged node from `healed_`, the nodes that must recover.
   std::erase_if(healed_, [&](uint32_t number) {
     return env_.hosts[number]->has_node() && env_.hosts[number]->status().votes_lost;
   });

@@ -74,8 +74,9 @@ class LivenessPhase {
   // Returns true if the cluster is stuck through no fault of its own, for example because too few
   // undamaged nodes remain to elect a leader.
   bool is_excused() const { return excused_; }
-  // Returns the healed host that has applied the most log entries. The others may lag behind, so we
-  // check the clients' answers against its state.
+  // Returns the host that has applied the most log entries, among those that were brought back up
+  // after the faults. We check the clients' answers against this host's state, because the other
+  // hosts may lag behind.
   const Host& most_applied() const;
 
  private:
@@ -112,9 +113,11 @@ class LivenessPhase {
   // The hosts that were brought back up after the faults, and must now recover. Holds host numbers
   // (from 0), sorted.
   std::vector<uint32_t> healed_;
-  // The deadline for the nodes' current task. For most tasks, such as committing a command, the
-  // deadline is extended whenever the nodes make progress. The last task (kStay) is to keep the
-  // same leader until the deadline, so there it is not extended.
+  // This deadline is used in two ways:
+  // - While we wait for the nodes to do something, such as commit a command, it is a timeout. Any
+  //   progress extends it.
+  // - At the very end (kStay), the same leader must stay in office until this time. It is then not
+  //   extended.
   VirtualTime deadline_{};
   // Clients keep retrying, and each retry adds a log entry, so even a stuck cluster's logs keep
   // growing. The simulator therefore measures progress only on the entries that already existed
@@ -131,8 +134,9 @@ class LivenessPhase {
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // The time at which all healed nodes first had the same log and state, or nullopt if that has not
-  // happened yet. A voter with a higher priority then has a limited time to become the leader.
+  // The time at which the recovering nodes first all had the same log and state, or nullopt if they
+  // have not yet. We need it for a time limit that starts then: if a voter has a higher priority
+  // than the leader, it must take over within that limit.
   std::optional<VirtualTime> equal_since_;
 };
 

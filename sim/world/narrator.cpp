@@ -238,9 +238,9 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
-  // Remember if the node answered a read ("get") itself. It does not count if the node only
-  // forwarded the leader's answer. In that case, `causes` lists that answer, with a text like "to
-  // get c0".
+  // A node can answer a read such as "get c0" itself, or just forward the leader's answer. A
+  // forwarded answer shows up among the node's inputs (`causes`) as "... to get c0". If that text
+  // is missing, the node did the read itself, so set `node.read`.
   node.read |=
       request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
 }

@@ -94,9 +94,11 @@ class Narrator {
   // with "sent <late_by> ms ago".
   void client_receives(VirtualTime at, const Packet& packet, Duration late_by);
 
-  // Writes one trace line about `who`, such as "client 0". Set `noise` if the line reports a random
-  // message loss. `tallysim explain` then treats it as a possible cause of a failure. Pass any
-  // events that the line reports, such as `became_leader`, in `notes`.
+  // Adds a line to the trace.
+  // - `who`: the subject of the line, such as "client 0".
+  // - `noise`: set this for a random message loss, so that `tallysim explain` can suggest it as the
+  //   cause of a failure.
+  // - `notes`: any events that the line reports, such as `became_leader`.
   void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
             std::vector<NoteKind> notes = {});
 

@@ -373,8 +373,9 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // The test command does not have to succeed. If it overflows a counter, or its session has
-  // expired, the nodes have still committed it.
+  // The prober sends a command to test whether the nodes can still commit. The nodes first commit a
+  // command, and only then notice that it overflows a counter or that its session has expired. So
+  // these two errors also pass the test.
   const bool refused =
       response.outcome == Outcome::kRejected || response.reason == Reason::kExpired;
   if (prober && refused) probe_done_ = true;
@@ -396,8 +397,9 @@ void SimClients::check_expired(SimClient& client, const SessionId& own_session, 
   // If the client has lost its session without asking to close it, verify that the session has
   // really expired.
   if (!left && client.client->session() != own_session) oracles_.on_expired(own_session, index);
-  // A command that must survive a restart of the client uses a separate session. If a node has
-  // failed such a command with "session expired", verify that this session has really expired.
+  // The client has a separate session for commands that must survive its restart. A node may have
+  // failed one of these commands with "session expired". If so, check that the node told the truth
+  // about that session.
   for (const Client::Done& done : client.client->dones()) {
     if (done.reason != Reason::kExpired) continue;
     const SessionId& session = client.lanes[done.operation_id].numbered.session;
@@ -491,8 +493,9 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (done.outcome == Outcome::kOk) {
-        // The test command has succeeded. Opening a session is not enough, because a broken leader
-        // might open sessions but drop all commands.
+        // The cluster has executed our final test command, so it still works. We wait for a real
+        // command, and not just for a session to open, because a broken leader might open sessions
+        // but drop all commands.
         probe_done_ = true;
       } else if (!has_sessions_ && !probe_done_) {
         // The test command did not get through, so try again with a new command. Do not resend the

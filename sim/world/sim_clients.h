@@ -137,16 +137,16 @@ class SimClients {
   struct SimClient {
     std::optional<Client> client;
     std::vector<Lane> lanes;
-    // The newest request in the client's own session (not in `kept_session`). The simulator
-    // sometimes reuses its sequence number for a different command, to test that the nodes reject
-    // this.
+    // Nodes must reject a different command that reuses a sequence number. To test this, we keep
+    // the client's newest request, and sometimes reuse its number. This applies only to the
+    // client's normal session, not to the one that it keeps across restarts (`kept_session`).
     ExecuteRequest newest;
     // To test the nodes, the client sometimes breaks the rules and sends a new command with its
     // previous sequence number (ClientOperation::REUSED). It does this at most once per sequence
     // number. This flag is true if it has already done so for the latest number.
     bool newest_reused = false;
-    // The session that the client keeps across a simulated restart, so that it can retry its
-    // command safely. Its `number` is 0 while it is not open.
+    // A session that survives a simulated restart of the client. It lets the client retry its
+    // command safely after the restart. `kept_session.number` is 0 if the session is not open.
     SessionId kept_session;
     // The next unused sequence number in `kept_session`. The client keeps it across restarts, so
     // that it never uses a number twice.

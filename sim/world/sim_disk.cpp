@@ -218,8 +218,9 @@ bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskSta
   if (frozen_) return false;
   host_.disk_point(is_sync(call) ? DiskPoint::kBeforeSync : DiskPoint::kBeforeWrite, name);
   if (frozen_) return false;
-  // Give the call a serial number. Each file numbers its own calls. `slot` is kNone if the file is
-  // missing, or if the call acts on the directory, as a rename does.
+  // Identify this call by its file (`key`) and its serial number within that file (`ordinal`).
+  // There is no file (`slot` is kNone) if the file is missing, or if the call acts on the
+  // directory, as a rename does. Such calls use the directory's counter.
   const uint64_t key = slot == kNone ? 0 : files_[slot].key;
   const uint64_t ordinal = slot == kNone ? directory_ordinal_++ : files_[slot].ordinal++;
   // Give the simulator a chance to inject an error into this disk call.

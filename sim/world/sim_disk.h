@@ -112,14 +112,14 @@ enum class DiskCall : uint8_t {
 enum class DiskAspect : uint8_t {
   // How long a disk call takes. This is chosen at random for each call.
   kLatency,
-  // Used to pick how many unsynced writes to one sector survive a crash. For example, if a sector
-  // was written twice since the last sync, it keeps neither write, only the first, or both. The
-  // pick is made separately for each sector and each crash.
+  // How many of a sector's unsynced writes survive a crash. This is chosen at random for each
+  // sector and each crash. For example, of two writes since the last sync, the sector may keep
+  // none, the first, or both.
   kCrashSector,
   // The choice of a file's size after a crash.
   kCrashSize,
-  // Used to pick how many unsynced directory changes survive a crash. For example, if a file was
-  // created and then renamed, the crash keeps neither change, only the creation, or both.
+  // How many unsynced directory changes survive a crash. This is chosen at random. For example, if
+  // a file was created and then renamed, the crash may undo nothing, the rename, or both changes.
   kCrashNames,
 };
 

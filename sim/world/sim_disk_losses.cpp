@@ -41,9 +41,9 @@ void SimDisk::make_durable(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
-// After a crash or a failed sync, a real disk may have stored some parts of the unsynced writes and
-// lost others. This function simulates that for `file`, and picks the surviving parts at random. It
-// leaves alone any write whose serial number is `covered` or higher.
+// Decides at random which parts of the unsynced writes to `file` survive a crash or a failed sync.
+// A real disk, too, may store some parts and lose others. Writes are numbered in the order in which
+// they were made, and only those with a number below `covered` are affected.
 void SimDisk::settle(File& file, uint64_t covered) {
   touched_.clear();
   size_t count = 0;
@@ -305,8 +305,9 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // We may have just erased the file's newest write, so `newest_offset` is no longer reliable.
-  // Reset it to 0, which protects the whole file from simulated damage until it is written again.
+  // Stop simulating damage in this file until it is written again. The simulator damages only bytes
+  // before `newest_offset`, the start of the newest write, so 0 means no bytes at all. The old
+  // value is unreliable, because we may have just erased that write.
   files_[slot].newest_offset = 0;
 }
 

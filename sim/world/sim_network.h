@@ -173,8 +173,8 @@ class SimNetwork {
   void strike(Strike strike) { strikes_.push_back(std::move(strike)); }
   void end_strike(uint64_t id);
   bool has_struck() const { return !struck_.empty(); }
-  // Returns the list of messages that the rules given to strike() have lost, delayed or duplicated,
-  // and clears the list.
+  // A caller can use strike() to make the network lose, delay or duplicate certain messages. The
+  // network keeps a list of the affected messages. This function returns that list and clears it.
   std::vector<Struck> take_struck() { return std::exchange(struck_, {}); }
 
   // Makes the network reliable for the rest of the run: ends all faults, and stops losing,
@@ -247,9 +247,9 @@ class SimNetwork {
     VirtualTime busy_until{};
     // The microsecond in which this link last sent a message.
     int64_t sent_at_us = -1;
-    // To replay a message loss, we must say which message was lost, such as "the 2nd heartbeat sent
-    // at 500 us". To get the "2nd", we count the heartbeats in this list. It is cleared every
-    // microsecond.
+    // The types of the messages sent in the current microsecond. The list is cleared for each new
+    // microsecond. It lets us describe a lost message exactly, as in "the 2nd heartbeat sent at 500
+    // us", so that a replay can lose the same message.
     std::vector<MessageType> sent_types;
     // Faults scheduled for future messages on this link, such as "lose the first heartbeat after 50
     // ms". Sorted by time.

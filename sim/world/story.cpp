@@ -130,8 +130,9 @@ void Story::see_log(const Host& host) {
   const NodeStatus status = host.status();
   std::vector<Term>& terms = log_terms_[host.number()];
   terms.resize(status.last_index.value());
-  // Find where the new entries begin. Go backwards until we reach an entry with the same term as
-  // last time. By Raft's Log Matching Property, the log is unchanged up to that entry.
+  // `terms` holds the term that each log entry had when we last looked. To find where the new
+  // entries begin, walk back from the end of the log until a term matches. Raft's Log Matching
+  // Property guarantees that nothing has changed up to there.
   LogIndex known = status.last_index;
   while (known > status.base_index && terms[known.value() - 1] != host.term_at(known)) {
     known = known - 1;

@@ -41,8 +41,8 @@ class Story {
     VirtualTime at;
     std::string who;
     std::string text;
-    // True if this line is about a fault, such as a crash, or about a message that was lost at
-    // random. `tallysim explain` leaves out most of what happened before the first such line.
+    // True if this line reports a fault, such as a crash, or a randomly lost message. `tallysim
+    // explain` uses this to shorten its output: it skips most lines before the first fault or loss.
     bool is_fault = false;
     // The node's actions that this trace line reports, such as NoteKind::became_leader. Empty if
     // the line reports none.

@@ -289,13 +289,15 @@ void World::after_step(Host& host) {
   narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
 }
 
-// Called when the safety phase is due to end. Makes that phase longer if the clients have received
-// almost no answers, because we need answers to check. Returns true if it was extended.
+// Gives the clients more time if they have received almost no answers, because we need answers to
+// check. Returns true if it added time. Called just before the simulator would end the phase with
+// faults (the safety phase).
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;
-  // A "calm" period has no planned faults, so that the clients get some answers. Random message
-  // loss can still prevent that. Only runs with such a period get extra time.
+  // Does this run have a period without planned faults? If so, its clients were meant to get
+  // answers in that period, and we may extend the run if random message loss prevented it. Other
+  // runs are never extended.
   const bool has_calm = params.faults().calm_start_ms() > 0 || params.faults().calm_end_ms() > 0;
   const bool has_random_clients = spec_.operations.empty() && params.workload().clients() > 0;
   const bool has_answers = clients_.counts().ok + clients_.counts().rejected > 1;

@@ -260,9 +260,9 @@ TEST(CheckerHandMade, AViolationComesDownToWhatContradicts) {
   const History forced = parse_history("+3->3 [0,1]; rej+1<=5>=3 [5,6]; +2->5 [8,9]");
   const CheckResult late = check_history(forced, {});
   EXPECT_EQ(late.verdict, Verdict::kViolation);
-  // This flag means "the reported operations are enough to prove the bug". Here they are not,
-  // because the report contains only the rejected increment. That rejection would be correct if the
-  // counter were 5.
+  // The checker blames only one operation (the culprit): the rejected "add 1, up to at most 5".
+  // Someone who sees only that operation cannot tell that it is wrong, because the counter might
+  // have been 5 already. So the report must not claim that the culprit alone proves the bug.
   EXPECT_FALSE(late.culprits_contradict) << late.reason;
   // The four increments before the get leave the counter at 11, but the get returns 4. So the
   // checker must blame the get.

@@ -35,9 +35,10 @@ class CheckerStates : public testing::Test {
   void SetUp() override {
     next_.clear();
     space_.make_start(direct_);
-    // The tests need two different search states in which the counter is 0. `direct_` is the
-    // initial state. To get `detour_`, copy it and apply +1 and -1. Each expand_closure() adds the
-    // possible next states, and keep_from() keeps one of them.
+    // Build `detour_`, in which the counter has gone from 0 to 1 and back to 0. The tests compare
+    // it with the initial state, `direct_`, in which the counter is also 0. We start from a copy,
+    // and take two steps. In each step, expand_closure() adds the possible next states, and
+    // keep_from() picks one.
     detour_ = direct_;
     space_.expand_closure(detour_, 0);
     keep_from(detour_, 1, kClassCount);

@@ -51,9 +51,9 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   EXPECT_EQ(validate_history(history), "");
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) is open");
-  // A client may start an operation at the very moment at which its previous one ends (here, time
-  // 0). This does not count as an overlap. So operation 1 may have come before operation 0, which
-  // never returns.
+  // Swap the order of the client's two operations: history[1] now runs first, from time 0 to time
+  // 0. Then history[0] starts at time 0, and never returns. This is valid, because an operation
+  // that starts just as the previous one ends does not overlap it.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");
@@ -148,8 +148,9 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // Let the get wrongly return 0. The verifier starts from 0 whenever the counter changes. So it
-  // would miss this wrong value if it accepted the order below.
+  // Show why all operations on one counter must stand together. The verifier resets its value to 0
+  // whenever it moves to a different counter. In the order below, this happens just before the get,
+  // so the get's wrong result of 0 would look correct.
   history_[1].value = 0;
   expect_wrong({0, 3, 1}, "do not stand together");
 }

@@ -26,8 +26,10 @@ CONFIG = (f"snapshot_log_bytes: {SNAPSHOT_LOG_BYTES}\nkept_log_bytes: {KEPT_LOG_
 # Each node has two queues of messages for each of the other two nodes, and each queue may contain
 # up to 16 MiB (net/README.md).
 PEER_QUEUES_BYTES = 2 * 2 * 16 * MIB
-# The memory for one log entry: 56 bytes of overhead (core/raft/entry.h, plus malloc), and at least
-# 32 bytes of data (core/counter/operations.h). The counter's name takes 20 of these 32 bytes.
+# The memory that one log entry needs, in bytes:
+# - ENTRY_BYTES: the fixed overhead (core/raft/entry.h, plus malloc).
+# - ENTRY_DATA_BYTES: the minimum size of its data, including a 20-byte counter name
+#   (core/counter/operations.h).
 ENTRY_BYTES, ENTRY_DATA_BYTES = 56, 32
 # How many bytes a node may use for each waiting request, and for each answer that a client has not
 # read yet.

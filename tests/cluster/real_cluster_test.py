@@ -491,7 +491,8 @@ def test_a_new_disk_gets_no_vote_from_a_stranger():
         cluster.kill(2)
         shutil.rmtree(cluster.data(2))
         cluster.join(2)
-        # Node 3 is brand new, so it does not know that node 2 once had data.
+        # Start node 3 for the first time. It has never met node 2, so it cannot notice that node 2
+        # has lost its data.
         cluster.start(3)
         time.sleep(3)
         expect(cluster.leader() is None, "two nodes without data have elected a leader")
@@ -1560,9 +1561,9 @@ def test_a_read_without_a_majority_fails_fast():
 
 def test_dev_cluster():
     """Tests the commands of `./dev cluster` in the way in which README.md describes them."""
-    # Choose a random base port, so high that the cluster's ports are unlikely to clash with those
-    # of other tests or the operating system. tools/dev/cluster.py derives the ports from `base`.
-    # They must all lie above 61,000.
+    # Pick a random base port, from which tools/dev/cluster.py computes all of the cluster's ports.
+    # They must stay above 61,000, where clashes with other tests or the operating system are
+    # unlikely. Some are up to 1,700 below `base`, so the range starts at 62,800.
     base = random.SystemRandom().randrange(62_800, 64_400)
     with tempfile.TemporaryDirectory() as home:
         environment = dict(os.environ, TALLY_CLUSTER_DIR=home, TALLY_CLUSTER_PORT=str(base))
@@ -1766,9 +1767,10 @@ def test_one_foreign_address_does_not_decide():
 
         # This proxy delivers the increment, but breaks the connection before the answer gets back.
         wall = LastWords(good.ports[1], frames=0)
-        # Give the client two addresses. The first is the proxy. The second is a node of a different
-        # cluster, which refuses the client. So the client cannot find out whether the increment was
-        # applied, and must report "unknown".
+        # Give the client two addresses:
+        # 1. The proxy, which delivers the increment but loses the answer.
+        # 2. A node of another cluster, which refuses the client.
+        # Neither says whether the increment was applied, so the client must report "unknown".
         peers = f"1=127.0.0.1:{wall.port},2={foreign.address(1)}"
         began = time.monotonic()
         done = good.ctl("--timeout-ms", "1500", "--json", "inc", "hits", peers=peers, code=4)

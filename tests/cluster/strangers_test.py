@@ -195,8 +195,9 @@ def test_one_address_cannot_take_all_sessions():
 
 
 def test_urgent_data_does_not_stall_a_connection():
-    # A read stops at TCP's "urgent" byte, even if more data follows. The node must read again. It
-    # is paused while the client sends, so that it finds all the data waiting at once.
+    # Send "PI", one byte of TCP out-of-band ("urgent") data, and "NG". The node is paused
+    # meanwhile, so all of this is waiting when it resumes. Its first read still returns only "PI",
+    # because a read stops at urgent data. The node must read again to get "NG".
     with Cluster(BIN, flags=FAST, redis=True) as cluster:
         cluster.wait_leader()
         with connect(cluster.redis_ports[1]) as client:
@@ -527,9 +528,9 @@ def test_a_forged_entry_is_reported_and_repaired():
                 time.sleep(0.1)
         cluster.heal()
 
-        # The victim has committed the forged entry, which conflicts with the leader's log. So it
-        # now ignores the leader. `tallyctl status` must warn about the victim within 20 seconds,
-        # and say how to fix it.
+        # Above, we sent one node a fake log entry, and the node committed it. Its log now conflicts
+        # with the leader's, so it ignores the leader. Wait up to 20 seconds for `tallyctl status`
+        # to report this. The report must also say how to fix the node.
         said = ""
         until = time.monotonic() + 20
         while f"node {victim}: ignores node" not in said:

@@ -417,8 +417,9 @@ def test_redis_clients():
 
 
 def test_an_urgent_byte_does_not_keep_the_node_busy():
-    # TCP's "urgent" data cannot be read in the normal way. If epoll kept reporting it, a stranger
-    # could occupy a whole processor with a single byte.
+    # Check that the node stays idle after a stranger sends it one byte of TCP urgent data
+    # (MSG_OOB). A normal read does not consume such a byte. If epoll kept waking the node for it,
+    # the node would spin at 100% CPU.
     with certificates("--clients", "client=count") as home:
         flags = (*FAST, "--tls", str(home / "node1"))
         with Cluster(BIN, nodes=1, flags=flags, redis=True) as cluster:

@@ -467,9 +467,9 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   ASSERT_EQ(next.change_members(3, members_of({3, 4, 5})), "");
   next.run(500ms);
   EXPECT_EQ(next.raft(5).members(), Members(members_of({3, 4, 5})));
-  // Replication must work normally again: the newly added node 5 must have the same log as the
-  // leader, node 3. Node 5 would refuse the entries from form_new_group() if they broke the rules
-  // for changing members.
+  // Check that replication works again: the leader, node 3, must have copied its whole log to the
+  // new node 5. This also proves that the membership changes that we forced into that log are
+  // valid, because node 5 would refuse invalid ones.
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
   // Node 3 has formed a new group without node 1, which was believed to be dead. Now node 1 comes

@@ -516,9 +516,9 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   request(4, ExecuteOnceRequest{
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
   expect_answer(4, Outcome::kNotApplied, Reason::kKeysFull);
-  // The follower's table of idempotency keys is full. Old keys are cleaned up only when the log
-  // grows. So the follower must send the leader a dummy request, which adds a log entry. It asks to
-  // close a session that does not exist.
+  // Expect the follower to ask the leader to close a nonexistent session. The only purpose of this
+  // request is to add a log entry. Without new entries, old idempotency keys are never cleaned up,
+  // and the follower's table of keys would stay full.
   const auto* forwarded = last_to<ClientRequest>(2);
   ASSERT_NE(forwarded, nullptr);
   EXPECT_TRUE(std::holds_alternative<CloseSessionRequest>(forwarded->operation));
@@ -690,8 +690,9 @@ TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   // nonzero id for this repair.
   EXPECT_NE(stored.repair, 0u);
 
-  // Build a heartbeat that says "your log is repaired once you have entry 1". Give it the wrong
-  // repair id, so the node must ignore this.
+  // Each time a node repairs its log, it picks an id, and the leader must copy this id into its
+  // messages. Build a heartbeat with the wrong id that says "your log is repaired once you have
+  // entry 1". The node must not believe it.
   append.entries.clear();
   append.prev_log_index = LogIndex(1);
   append.prev_log_term = Term(4);

@@ -1032,9 +1032,9 @@ TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
   cluster.step(1, {Transfer{NodeId(2)}});
-  // Make the transfer fail by dropping the message to node 2. The leader cannot tell a lost message
-  // from a slow one, so it must assume that node 2 may still take over at any moment. Node 2 would
-  // then commit writes without waiting for the lease to end.
+  // Drop the message that tells node 2 to take over, so that the transfer fails. The leader must
+  // still not trust its lease, because for all it knows, the message is only delayed. If it
+  // arrived, node 2 would become leader and commit writes before the lease has ended.
   cluster.drop(1, 2);
   cluster.run(1100ms);
   ASSERT_EQ(cluster.leader(), 1u);

@@ -117,8 +117,9 @@ void showValue(const Actions& actions, std::ostream& out) {
 rc::Seq<Actions> smaller(const Actions& actions) {
   std::vector<std::pair<size_t, size_t>> cuts;  // size and position of the part to remove
   const size_t size = actions.list.size();
-  // Try removing actions from where we left off last time. rapidcheck's built-in method starts at
-  // the front of the list every time, which is too slow.
+  // Continue shortening the failing test at the position where we last removed actions from it. We
+  // do this ourselves, because rapidcheck would start again at the front of the list each time,
+  // which is too slow.
   size_t at = actions.at;
   for (size_t chunk = actions.chunk == 0 ? (size + 1) / 2 : actions.chunk; chunk > 0; chunk /= 2) {
     for (; at < size; at += chunk) cuts.emplace_back(chunk, at);

@@ -81,8 +81,9 @@ TEST(Records, RefusesCommandsForRecordsThatHaveChanged) {
   EXPECT_EQ(execute(records, "merge hosts a@1 env=qa"), "version=3 count=1");
   EXPECT_EQ(execute(records, "delete hosts a@1"),
             "refused: the record 'a' was changed after version 1: it has version 3");
-  // The next command deletes all records ("{}"), but only if none has changed since version 2
-  // ("@2"). Record `a` has changed, so even `b` must stay. The hash shows that nothing is deleted.
+  // A refused delete must remove nothing, so the hash of all records must stay the same. "{}@2"
+  // means "all records, provided that none has changed since version 2". One record (`a`) has
+  // changed, so the command must not even delete the unchanged one (`b`).
   const uint64_t hash = records.hash();
   EXPECT_EQ(execute(records, "delete hosts {}@2"),
             "refused: the record 'a' was changed after version 2: it has version 3");

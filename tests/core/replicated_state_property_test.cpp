@@ -24,9 +24,10 @@ struct Step {
   uint64_t count_max = 0;  // for kOpen and kAddOnce
   uint64_t key = 0;        // only for kAddOnce
   uint64_t origin = 0;     // only for kAddOnce
-  // The arguments for kAdd, kClose and kAddOnce. We generate commands before the test runs, so we
-  // cannot know any session ids. Instead, `request.session` = 0 means "the newest session", 1 means
-  // "the second newest", and so on.
+  // The arguments of a command that increments a counter (kAdd, kAddOnce) or closes a session
+  // (kClose). Here, `request.session` is not an id, but counts back from the newest session: 0 is
+  // the newest, 1 the one before, and so on. Real ids do not exist yet when we generate the
+  // commands.
   SessionIncrement request;
 };
 

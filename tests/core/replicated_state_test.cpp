@@ -535,8 +535,9 @@ class StateHashTest : public ReplicatedStateTest {
   }
   // Exchanges the two states, so that the following commands go to the other one.
   void swap() { std::swap(state_, other_); }
-  // Clears the replies that both states have cached for retries. These replies are part of the
-  // hash, so they would hide whether the counters are equal.
+  // The tests compare the hashes of two states to see whether their counters are equal. But a hash
+  // also covers the answers that a state has cached for retries. This function clears these answers
+  // in both states, so that they do not affect the comparison.
   void forget_answers() {
     for (int i = 0; i < 2; ++i) {
       // Bring both states to the same log index.

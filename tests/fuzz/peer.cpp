@@ -262,9 +262,9 @@ class PeerFuzz {
   // Checks that the group serves requests again once the forged messages have stopped.
   void expect_service() {
     served_ = false;
-    // The attack may have kept raising one node's term. The other nodes may raise their terms only
-    // at a limited rate, so they can need just as long to catch up. Allow the attack's duration,
-    // plus a minute.
+    // Give the group as much time to recover as the attack lasted, plus a minute. The attack may
+    // have been raising one node's term all that time. The other nodes must catch up with this
+    // term, and they may raise their own terms only at a limited rate.
     const Time until = now_ + (now_ - kBegin) + std::chrono::seconds(60);
     while (!served_) {
       CHECK(now_ < until, "the group does not serve any more");

@@ -53,8 +53,9 @@ TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
   // While the leader commits a batch, it pauses reading from its clients, so that their requests
   // pile up into a larger batch. deaf_until() is the end of this pause.
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
-  // After 300 microseconds, the leader appends entries of its own (`heard` is false). This must not
-  // extend the pause.
+  // The leader has stopped reading from its clients until 2000 microseconds. At 300 microseconds,
+  // it appends more entries without having heard from any client. This must not move the end of the
+  // pause.
   turn(microseconds(300), 115, 105, /*heard=*/false);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.keeps());
@@ -113,7 +114,8 @@ TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
                        .applied_count = applied_count});
   };
   turn_with(101, 100, 5000);
-  // The leader commits only one entry, but this applies 40 commands (5040 - 5000).
+  // A single log entry can apply many commands. Here, the leader commits only entry 101, and the
+  // total number of applied commands rises by 40, from 5000 to 5040.
   turn_with(101, 101, 5040);
   ASSERT_TRUE(batching_.keeps());
   EXPECT_FALSE(batching_.is_over(kStart - microseconds(1), 39));
@@ -141,8 +143,9 @@ TEST_F(BatchingTest, WaitsForFewConnectionsOnly) {
 // for.
 TEST_F(BatchingTest, WaitsForNobodyWhenNobodyWasAnswered) {
   turn(microseconds(0), 200, 100);
-  // This commit answers 0 clients (the last argument). That happens, for example, if the entries
-  // came from an earlier leader.
+  // The leader commits the entries, but sends no replies to clients (the last argument is 0). For
+  // example, the clients may have sent these requests to an earlier leader, so they are not waiting
+  // for this one.
   turn(microseconds(300), 200, 200, true, true, 0);
   EXPECT_FALSE(batching_.keeps());
 }
@@ -175,8 +178,9 @@ TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // Run 64 batches in which all 10 clients send a new request at once. That is enough for the
-  // leader to switch its batching delay back on.
+  // The leader must go back to waiting for requests once this is useful again. Here, all 10 clients
+  // send a new request right after each batch. The leader still tries waiting once in 64 batches,
+  // so 64 batches are enough for it to notice.
   for (int i = 0; i < 64; ++i) batch(10, 10);
   EXPECT_TRUE(waited_);
   batch(10, 10);

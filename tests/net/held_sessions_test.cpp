@@ -49,14 +49,16 @@ TEST_F(HeldSessionsTest, RequestsWithoutAnAnswerCount) {
 
 // HeldSessions must forget ended sessions, or its memory would grow with every client address.
 TEST_F(HeldSessionsTest, ManyAddressesComeAndGo) {
-  // Let 10,000 addresses each open one session, which ends at once. HeldSessions normally looks for
-  // ended sessions only when an address reaches its limit. Here, no address does.
+  // HeldSessions normally cleans up ended sessions only when a client address reaches its limit.
+  // Here, 10,000 addresses each open one session and end it at once, so none reaches the limit. We
+  // expect HeldSessions to clean up anyway.
   for (uint64_t origin = 1; origin <= 10'000; ++origin) {
     EXPECT_TRUE(open(origin));
     open_.clear();
   }
-  // Pretend that the first session is open again. It would count against the limit of its address
-  // if HeldSessions still remembered it.
+  // Check that HeldSessions has forgotten session 1, which belonged to address 1. To find out, mark
+  // this session as open again. The address must still get its full limit of three new sessions. If
+  // session 1 were remembered, it would get only two.
   open_.insert(1);
   for (int i = 0; i < 3; ++i) EXPECT_TRUE(open(1));
 }

@@ -278,7 +278,8 @@ class TransportTest : public testing::Test {
     if (visitor.answers.empty()) return visitor.broken;
     if (visitor.answers[0].hello_reply().refusal() == net::REFUSAL_NONE) return {};
     EXPECT_EQ(visitor.answers[0].hello_reply().refusal(), net::REFUSAL_CERTIFICATE);
-    // Node 1 does not tell the other side the exact reason, so take the reason from its log.
+    // Get the exact reason for the refusal from node 1's event log, because node 1 does not send it
+    // to the caller.
     return node.last_event();
   }
 

@@ -245,9 +245,9 @@ TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   // The leader begins with 250 entries that the followers lack. While they copy these entries, the
   // simulator must not report the cluster as stuck.
   EXPECT_EQ(verdict(leader_begins_with(250)), "ok");
-  // A growing log does not prove that the cluster works, because failed requests add entries too.
-  // Here, the leader has no old entries, and requests fail until about 25 s. So the simulator must
-  // report a bug.
+  // This time, the leader begins with 0 entries, so the followers have nothing to catch up on. Yet
+  // requests keep failing for too long (until about 25 s). These failed requests make the log grow.
+  // The simulator must not mistake that for progress, and must report a bug.
   EXPECT_EQ(verdict(leader_begins_with(0)), "the healed nodes do not serve");
 }
 

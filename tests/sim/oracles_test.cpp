@@ -219,8 +219,8 @@ class OraclesTest : public ::testing::Test {
     media(1, {Term(term), kNoNode}, entries);
     media(2, {Term(term), kNoNode}, entries);
   }
-  // Shows the simulator's checks the latest event of `actor`. They miss any earlier event for which
-  // the test did not call step().
+  // Runs the simulator's checks on the last thing that `actor` did. Earlier events are not checked,
+  // unless the test called step() after each of them.
   void step(const Actor& actor) { judge_.after_step(actor.host()); }
   void start(const Actor& actor) { judge_.on_start(actor.host()); }
   // Tells the simulator's checks that `actor` has received `message`, without really delivering it.
@@ -705,8 +705,8 @@ TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   Actor actor(1);
   // The node loses its disk, and with it the record of its vote.
   start(actor.votes_for(2, 1).is_wiped());
-  // The node recovers its log from the leader. It restarts before the simulator has seen the
-  // repair.
+  // The node gets its lost log back from the leader, and restarts immediately. So the simulator
+  // sees only the restart, and not the repair before it. It must still raise no alarm.
   start(actor.is_repaired_and_restarts());
   expect_silent();
   EXPECT_EQ(actor.votes_for(3, 1).raft().hard_state().voted_for, kForgottenVote);

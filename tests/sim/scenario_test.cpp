@@ -721,8 +721,9 @@ TEST(Recorded, OperationsAsAListGiveTheSameRunUntilTheLastHasBegun) {
     listed.record = true;
     const RunResult as_listed = run(listed);
     EXPECT_EQ(as_listed.record.SerializeAsString(), as_drawn.record.SerializeAsString()) << seed;
-    // The original run schedules a few operations that never start, and the replay lacks them. So
-    // the runs may differ near the end. Compare only the first half of their checkpoints.
+    // Compare only the first half of the checkpoints, because the two runs may differ near the end.
+    // The original run ends with a few operations that are scheduled but have not started. The
+    // replay does not contain these operations.
     ASSERT_GT(as_drawn.checkpoints.size(), 2u);
     const size_t half = as_drawn.checkpoints.size() / 2;
     EXPECT_TRUE(std::equal(as_drawn.checkpoints.begin(),

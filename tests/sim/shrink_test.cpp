@@ -71,8 +71,11 @@ RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
   const auto serves = [&](const std::vector<int>& items) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
-    // A list reproduces the bug if it contains all of `wanted`. For a list of even length, half of
-    // `wanted` is enough. With this quirk, an item that is needed now can become removable later.
+    // The list reproduces the bug in two cases:
+    // - It contains all of `wanted`.
+    // - It contains at least half of `wanted`, and its length is even.
+    // The second case is there to make the test harder: an item that cannot be removed now may be
+    // removable once the length has changed.
     return found == wanted.size() || (found * 2 >= wanted.size() && items.size() % 2 == 0);
   };
   std::vector<int> items = numbers(256);
@@ -161,9 +164,10 @@ SeedReport report(const std::string& verdict, const std::string& clause) {
   return report;
 }
 
-// A fake simulator with a made-up bug. The bug needs three things: a crash of node 1, a certain
-// lost message, and a certain client operation. Random message loss counts as that lost message,
-// and random operations count as that operation.
+// A fake simulator with a made-up bug. The bug appears when `spec` contains all three of these:
+// - a crash of node 1
+// - the loss of one specific message, or random message loss
+// - one specific client operation, or random operations
 SeedReport pretend(const RunSpec& spec) {
   const bool crash = std::any_of(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
     return fault.kind() == CRASH && fault.target(0).node() == 1;
@@ -348,8 +352,9 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_FALSE(durations_ms.empty());
   EXPECT_EQ(durations_ms.front(), spec.params.duration_ms());
   durations_ms.erase(durations_ms.begin());
-  // How long a short run lasts with the default settings: 15 election timeouts. We need this
-  // because shrink() may reset the settings.
+  // shrink() tries to reproduce the bug in short runs of 15 election timeouts. It may also reset
+  // the election timeout to its default, which changes the length of these runs. `calm_ms` is their
+  // length in that case.
   const int64_t calm_ms = 15 * calm_params().raft().election_timeout_ms();
   // Long runs are slow, so shrink() must avoid them when a short run is enough to reproduce the
   // bug.

@@ -254,9 +254,9 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
 
 // Making a run longer must add faults at its end, without changing the earlier ones.
 TEST(Plan, AFaultIsDrawnByItsOwnNumber) {
-  // With these settings, a 20-second run should begin with the same faults as a 10-second run.
-  // aimed_percent=0 turns off faults that wait for an event, because their deadlines depend on the
-  // run's length.
+  // We want a 20-second run to begin with the same faults as a 10-second run. But some faults wait
+  // for an event, with a timeout that depends on the run's length. They would differ between the
+  // two runs, so the settings below turn them off (aimed_percent=0).
   const std::vector<std::string> open_end = {"faults.interval_ms=300", "faults.calm_end_ms=0",
                                              "faults.length_ms_max=10", "faults.aimed_percent=0"};
   std::vector<std::string> longer = open_end;
@@ -421,8 +421,9 @@ TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
   const RunResult result =
       run(small("params { network { latency_us_min: 900000 "
                 "latency_us_max: 1000000 } }"));
-  // The latency is a setting, not a fault, so the network stays slow after all faults have ended.
-  // The simulator must report the missing leader as a liveness violation.
+  // The simulator must report a liveness violation, because the network is too slow to ever elect a
+  // leader. The network does not recover when the faults end, because its latency is a setting and
+  // not a fault.
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
   EXPECT_EQ(result.violation->oracle, "liveness");
   EXPECT_EQ(result.violation->clause, "the healed nodes elect nobody");
@@ -970,8 +971,9 @@ TEST(LocalReads, TheirLatencyDoesNotDependOnTheHeartbeat) {
   }
 }
 
-// A leader may transfer leadership only to a node that has all its entries. Entries that the node
-// has only in a snapshot must count too.
+// Before a leader transfers leadership, it checks that the target node has all of its entries. A
+// node that has just received a snapshot may have these entries only in the snapshot, and not in
+// its log. The transfer must still work.
 TEST(Transfer, MayFollowRightAfterASnapshot) {
   // Node 4 falls behind, catches up through a snapshot, and is then asked to become the leader.
   const RunResult result = run(small(R"(
@@ -1054,8 +1056,10 @@ TEST(Plan, SomeRunsCutOffOneLeaderAfterTheOther) {
         std::count_if(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
           return fault.kind() == ISOLATE_LEADER && fault.trigger().has_when();
         });
-    // Skip the run unless it isolates the leader at least ten times and has at most one other
-    // fault. The simulator may put in one crash to make sure that some fault happens.
+    // Skip this run in two cases:
+    // - It isolates the leader fewer than ten times.
+    // - It has more than one other fault. We allow one, because the simulator may add a crash to
+    //   guarantee that some fault happens.
     if (isolations < 10 || isolations + 1 < std::ssize(spec.plan)) continue;
     const RunResult result = run(spec);
     expect_ok(result);

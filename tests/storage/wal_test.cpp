@@ -1022,8 +1022,9 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
     append_batch_record(header, forged);
   }
   ASSERT_TRUE(node.write({entry(2, 1, forged)}));
-  // Now corrupt the entry that we just wrote, as a crash would. Recovery must discard it. If
-  // recovery took a fake header for a later write, it would report damage instead.
+  // The entry that we just wrote is full of bytes that look like the headers of later writes. Now
+  // corrupt this entry, as a crash would. Recovery must see that it is the last write, and simply
+  // discard it. If recovery believed the fake headers, it would report a damaged log instead.
   node.world.flip(segment_name(1), batch + 200, 1);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
@@ -1161,9 +1162,10 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
-  // So far, the new snapshot is readable. Now overwrite its file with the old snapshot, as a faulty
-  // disk might. The next read must detect this. The snapshot store ignores our write, because no
-  // snapshot uses the token kFirstToken.
+  // A faulty disk might replace a good snapshot with an older one, and the next read must detect
+  // that. So overwrite the new snapshot's file with the old contents, behind the snapshot store's
+  // back. The store ignores this write, because its request id (kFirstToken) belongs to no
+  // snapshot.
   node.world.disk.write(snapshot_name(LogIndex(4)), 0, std::as_bytes(std::span(old_file)),
                         SnapshotStore::kFirstToken);
   node.world.run();

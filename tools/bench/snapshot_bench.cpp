@@ -158,10 +158,9 @@ class Bench {
     for (uint64_t i = 0; i < kNames; ++i) increment(i);
   }
 
-  // This function increments counters in a loop, and regularly calls `step` to do background work,
-  // such as writing a snapshot. It returns the longest stall of the loop. It stops once `turn_ns`
-  // nanoseconds have passed and `step` returns true. The argument of `step` says whether there is
-  // time left.
+  // Increments counters for at least `turn_ns` nanoseconds, and returns the longest stall. Between
+  // increments, it regularly calls `step(has_time_left)` to do background work, such as writing a
+  // snapshot. When the time is up, it continues until `step` returns true for "finished".
   template <class Step>
   Gaps turn(int64_t turn_ns, Step step) {
     Gaps gaps;

@@ -16,9 +16,9 @@ Store::Store(sim::NodeEnv& env)
       vote_file_(env.node_disk(), "vote", kVoteFile),
       log_file_(env.node_disk(), "log", kLogFile) {
   env.node_disk().set_client(this);
-  // If this node is one of the group's first voters, give it the initial member list. A real
-  // cluster saves this list before any node starts. Here, a simulated crash could interrupt that
-  // write, so we recreate the list in memory at every start.
+  // The group's first voters need the initial member list. In production, this list is written to
+  // disk before any node starts. In the simulator, a crash could interrupt the writing of the list.
+  // So we don't write it at all: bootstrap() recreates it in memory at every start.
   if (env.node_id() <= env.first_voters().back()) bootstrap();
   for (const std::string& record : vote_file_.recover()) {
     PackedReader reader(record);

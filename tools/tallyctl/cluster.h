@@ -171,8 +171,10 @@ struct NodeAnswer {
   net::NetMessage message;
   // The reason why the node has not answered. Empty if it has answered.
   std::string error;
-  // True if this node has rejected the client for a lasting reason, such as a wrong cluster name,
-  // and no other node has accepted it. If any node accepts the client, its settings are right.
+  // True if the client seems to be misconfigured. Both of these must hold:
+  // - The node that we asked has refused the client for a lasting reason, such as a wrong cluster
+  //   name.
+  // - No other node has accepted the client. That would prove the client's settings right.
   bool refused = false;
   bool timed_out = false;  // the waiting has ended before there was an answer or an error
 };

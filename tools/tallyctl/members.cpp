@@ -56,10 +56,12 @@ int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
   // Returns true if voter `id` will be up once the membership change is complete.
   const auto is_running = [&](uint64_t id) {
-    // A node that does not answer is listed in `silent`. But the user may be replacing it with a
-    // new node, or moving it to a new address. In both cases, it counts as running, because
-    // tallyctl has already reached it there. Only a new node has a nonzero directory_id: the
-    // leader's status leaves this field at 0.
+    // The voter counts as running in three cases:
+    // - It answers, so it is not in `silent`.
+    // - A new node replaces it. Only new nodes have a nonzero directory_id; the leader reports 0
+    //   for existing members.
+    // - It moves to a new address.
+    // In the last two cases, tallyctl has already checked that the new node or address answers.
     return !silent.contains(id) || members.at(id).directory_id() != 0 ||
            members.at(id).address() != silent.at(id).address();
   };
@@ -626,8 +628,9 @@ std::string Changer::go_to(const MemberMap& target) {
           is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalPatience);
       if (is_final) return why;
     }
-    // Restart the timeout when the status message changes. Not while a node is catching up, because
-    // that message can change even if the node is stuck.
+    // If the status message has changed, we have made progress, so extend the command's deadline.
+    // But don't trust the message while we wait for a node to catch up. It could go from "has 10 of
+    // 500 entries" to "has 10 of 600 entries" although the node is stuck.
     if (!waits && why != progress) until = monotonic_now() + timeout_of(flags_);
     progress = why;
     sleep_for(kPollInterval);

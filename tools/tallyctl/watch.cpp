@@ -268,8 +268,9 @@ void Watch::count(const net::Status& status, const net::Status& before, Buckets&
 bool Watch::add(std::vector<NodeAnswer> answers, Time asked_at) {
   news_.clear();
   previous_ = std::exchange(answers_, std::move(answers));
-  // We need this interval to compute rates, such as increments per second. Measure it from when we
-  // asked the nodes, so that a slow answer does not distort the rates.
+  // Compute the time since the previous poll, which we need for rates such as increments per
+  // second. Use the times at which we asked the nodes, so that a slow answer does not distort the
+  // rates.
   elapsed_ = asked_at - std::exchange(asked_at_, asked_at);
   const net::Status* leader = find_leader(answers_);
   const net::Status* leader_before = find_leader(previous_);

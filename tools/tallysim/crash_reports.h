@@ -1,6 +1,6 @@
-// CrashReports turns a crash in a system other than Tally, such as another Raft library, into a
-// failure of the simulated run. That system runs in the simulator's process, so a crash would
-// otherwise kill the simulator before it could explain the run.
+// The simulator can test systems other than Tally, such as other Raft libraries. They run in the
+// simulator's own process, so their crash would kill the simulator before it could explain the run.
+// CrashReports catches such a crash, and reports it as a failure of the run.
 #pragma once
 
 namespace tally::tools {

@@ -9,8 +9,9 @@
 
 namespace tally::tools {
 
-// Repeats a run, and prints the events that led to its failure. Long output is shortened unless
-// `all` is true. Returns the exit code. A broken rule gives 1, even if the scenario expects it.
+// Implements `tallysim explain`: repeats a run, and prints the events that led to its failure. Set
+// `all` to print long output in full. Returns the exit code, which is 1 if the run finds a bug,
+// whether or not the scenario file expects this bug.
 int explain_command(const RunOptions& options, bool all);
 
 // Repeats a run, and writes what has happened into the file `out`. `format` is "html" for a web
