@@ -55,8 +55,8 @@ class StateMachine {
   virtual uint64_t record_count() const { return 0; }
   // Returns how many records `command` would add. The node refuses the command if that is more than
   // it has room for (`enough`).
-  // You may skip counting if the command certainly fits. For example, if there is room for 100
-  // records and the command can add at most 10, just return 10.
+  // If the command certainly fits, you may skip counting and return an upper bound that also fits.
+  // For example, if there is room for 100 records and the command can add at most 10, return 10.
   // REQUIRES: `command` is valid (see command_error()).
   virtual uint64_t added_record_count(std::string_view command, uint64_t enough) const {
     static_cast<void>(command), static_cast<void>(enough);

@@ -96,7 +96,7 @@ std::optional<uint64_t> segment_number(std::string_view name);
 
 // Each of these functions appends one record to `out`.
 void append_segment_record(const SegmentHeader& header, std::string& out);
-// To write a batch, append its records in this order:
+// To write a batch, append its records in this order, and skip those that you do not need:
 // 1. The batch header, always.
 // 2. kHardState, to store a term and vote.
 // 3. kReset, to discard the existing log.

@@ -34,8 +34,8 @@ struct LogTail {
   // file yet.
   LogPosition end;
   // How many bytes the current log file may hold before the node starts a new one. 0 means "start a
-  // new file right away". Recovery uses 0 in two cases:
-  // - There is no log file yet.
+  // new file right away". Recovery uses 0 in these cases:
+  // - There is no log file yet, or a new log replaces a damaged one.
   // - A crash has left an unfinished write in the current file.
   uint64_t capacity = 0;
   // The number of the newest log file. A preallocated file that is still unused does not count.

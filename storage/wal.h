@@ -50,9 +50,9 @@ struct WalConfig {
   // The largest size of a batch. A batch is the data that the node writes to its log and then syncs
   // in one go. If there is more data to write, it is divided into several batches.
   uint64_t batch_bytes_max = uint64_t{4} << 20;
-  // Used at startup to detect a log that has lost its end. For example, 500 means that the node's
-  // 500th write to the log must be there, or else the log is damaged. The number comes from another
-  // node or from a separate file named NODE. 0 if unknown.
+  // Used at startup to detect a log that has lost its end. For example, 500 means that the log must
+  // reach at least batch number 500, or else it is damaged. The number comes from another node or
+  // from a separate file named NODE. 0 if unknown.
   uint64_t known_batch = 0;
 };
 

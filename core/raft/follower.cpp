@@ -301,10 +301,9 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // `request` says when the repair is complete, for example "once you have everything up to index
 // 100". This function remembers that index. It does nothing if no repair is under way.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
-  // The leader tells us up to which index we must restore our damaged log. But a delayed request
-  // may date from an earlier time when the log was damaged. Its index would be too low, because
-  // more entries were committed since. So each repair has an id, and the request's id must match
-  // ours.
+  // A delayed request may date from an earlier time when our log was damaged. Its index would be
+  // too low if more entries were committed since. So each repair has an id, and the request's id
+  // must match ours.
   if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
     note(NoteKind::repair_index_known, from, request.repair_index.value());

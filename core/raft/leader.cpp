@@ -556,9 +556,9 @@ bool Raft::forget_acknowledged(Progress& progress, const AppendReply& reply) {
 void Raft::wait_for_room(Progress& progress) {
   note(NoteKind::follower_full, progress.id, progress.next_index.value());
   progress.state = Progress::State::kProbe;
-  // The follower's disk is full, so it should get no entries. It still needs heartbeats, because
-  // its answers tell us when it has free space again. So pretend that we are waiting for the answer
-  // to a probe: in that state, we send only heartbeats.
+  // The follower still needs heartbeats, because its answers tell us when it has free space again.
+  // So pretend that we are waiting for the answer to a probe: in that state, we send only
+  // heartbeats.
   progress.probe_outstanding = true;
   progress.inflight.clear();
 }

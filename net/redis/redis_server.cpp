@@ -326,8 +326,8 @@ void RedisServer::submit(Time now) {
   handle_timeouts();
   // The Raft node sends each answer back to the request's Endpoint. To tell the answers apart, we
   // use different Endpoints:
-  // - kReadsEndpoint for all reads.
-  // - kReadsEndpoint + 1 for the first client session, + 2 for the second, and so on.
+  // - kReadsEndpoint for all ReadIndexRequests.
+  // - kReadsEndpoint + 1 for the first session in the pool, + 2 for the second, and so on.
   pool_.take_sends([&](uint32_t session_index, ClientRequest&& request) {
     owner_.on_redis_request({Endpoint(kReadsEndpoint.value() + 1 + session_index),
                              endpoint_of(config_.node), std::move(request)});

@@ -147,13 +147,12 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     execute.identity = keyed;
     return {};
   }
-  // The option FIRST is required for increments, because each one makes the cluster store an answer
-  // for retries. For other commands, it defaults to 1.
+  // The option FIRST is required for increments in a session, because each one makes the cluster
+  // store an answer for retries. For other commands, it defaults to 1.
   // - FIRST 7 means "I have received answers 1 to 6, so delete them".
   // - FIRST 1 means "delete nothing".
   if (!increments && !first) first = 1;
-  // The cluster stores the answer to each increment until the client confirms it with the option
-  // FIRST. Without that option, the answers would pile up. So a missing `first` is a syntax error.
+  // An increment without FIRST is a syntax error, because the stored answers would pile up.
   if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
   if (*first < 1 || *sequence < *first) {
     return "ERR FIRST is 1 or more, and SEQ is FIRST or more: FIRST is the lowest SEQ that you "

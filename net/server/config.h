@@ -78,8 +78,8 @@ struct ServerOptions : NodeLimits {
   // Warning: a badly wrong clock can cause stale reads (see RaftConfig::lease).
   Duration lease = Duration(0);
   // The whole cluster has room for 100,000 sessions, and a single IP address must not use them all
-  // up. So each node lets an address open only this many. The default works for up to 7 nodes: 7 *
-  // 12,000 is still below 100,000.
+  // up. So each node lets an address open only this many. The default works for up to 7 nodes:
+  // 7 * 12,000 is still below 100,000.
   uint64_t address_session_count_max = 12'000;
   uint64_t segment_bytes = uint64_t{64} << 20;  // the size of each log file
   // A program that embeds the server can set this to learn about leader changes. If the process

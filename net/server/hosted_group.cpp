@@ -475,8 +475,8 @@ std::string HostedGroup::after_step() {
     transport_->tell_progress(batch);
   }
   // Suppose that a peer stops after 100 log writes, and returns with only 90 because an old backup
-  // was restored. To detect this, we need the 100 on our disk. Peers are often stopped for backups,
-  // so save these numbers soon after any peer stops or starts.
+  // was restored. To detect this even if we restart too, we need the 100 on our disk. Peers are
+  // often stopped for backups, so save these numbers soon after any peer stops or starts.
   if (transport_->take_peer_change()) {
     batches_due_at_ = std::min(batches_due_at_, at + kStoreBatchesSoon);
   }

@@ -327,7 +327,7 @@ bool NodeFile::is_proven(uint64_t batch, std::string_view proof) const {
 
 std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
   // Each peer tells us a random id that identifies its disk. For the nodes that the cluster was
-  // created with, we save the first id that we hear, and never replace it. For nodes added later,
+  // created with, this function saves only the first id that we hear. For nodes added later,
   // store_members() takes the id from the Raft log instead.
   if (peer_was_added || peer_directory_id(peer) != 0) return {};
   net::NodeFile content = content_;

@@ -101,8 +101,8 @@ Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& p
 
 // Suppose that the counter rose by 8, and increments by 3 and by 5 got no answer. This function
 // concludes that both took effect. It does this for every rise in `stages`, choosing from the
-// increments in `pool`. It reports its result like fill_chain(), which is faster but needs sizes
-// that divide one another.
+// increments in `pool`. It reports its result like fill_chain(), which is faster but needs
+// increment sizes that divide one another.
 // REQUIRES: the size of each rise is known exactly; both lists are sorted by time (ties in `pool`
 // by index).
 Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,

@@ -22,8 +22,8 @@ struct Refusal {
   // - kEarly: too early, while the counter was still too low for it.
   // - kLate: too late, when the counter was already too high for it.
   enum class Choice : uint8_t { kFree, kEarly, kLate };
-  // A client can say "increment only if the counter is currently between `low` and `high`,
-  // inclusive". At any other value, the server refuses. Both limits are stored as unsigned numbers
+  // The server accepts this increment only if the counter is currently between `low` and `high`,
+  // inclusive. At any other value, the server refuses. Both limits are stored as unsigned numbers
   // (see MonotoneSolver::height()).
   uint64_t low;
   uint64_t high;

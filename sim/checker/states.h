@@ -94,9 +94,10 @@ struct State {
   // The earliest return time among the operations that still have to be executed. An operation that
   // started after this time cannot come next.
   int64_t limit = 0;
-  // The sum of the finish times (scaled down) of all increments that this state has applied. The
-  // search prefers states with a low sum, because they have applied the oldest increments first.
-  // Putting off an old increment is bad, because many later operations have to wait for it.
+  // The sum of the finish times (scaled down) of the successful increments that this state has
+  // applied. The search prefers states with a low sum, because they have applied the oldest
+  // increments first. Putting off an old increment is bad, because many later operations have to
+  // wait for it.
   uint64_t lateness = 0;
   // The search looks at the operations in order of start time. This is the index of the first one
   // that it has not considered yet.

@@ -126,7 +126,7 @@ bool overlap(Role a, Role b) {
   // `a` and `b` are sure to have a node in common in two cases:
   // - They are equal. (RANDOM_FOLLOWER does not count, because two random picks can be different
   //   followers.)
-  // - Both include the leader, such as LEADER and LEADER_MAJORITY.
+  // - Both include the leader.
   return (a == b && a != RANDOM_FOLLOWER) || (has_leader(a) && has_leader(b));
 }
 

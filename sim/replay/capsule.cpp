@@ -196,8 +196,7 @@ Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
   };
   uint64_t comparable = 0;
   // Each run saves a hash of its history every so many events, and we can compare only hashes from
-  // the same event. So one interval must be a multiple of the other: for example, every 64 events
-  // and every 256 events.
+  // the same event. So one interval must be a multiple of the other.
   if (a.interval > 0 && b.interval > 0 && interval % a.interval == 0 &&
       interval % b.interval == 0) {
     comparable = std::min(a.checkpoints.size() / (interval / a.interval),

@@ -46,8 +46,7 @@ VectorClock clock_at(const ClockHistory& history, VirtualTime at) {
 }
 
 // Returns the last entry of `history`, which maps times to vector clocks. If that entry's time is
-// before `at`, the function first copies it to a new entry for `at`, and returns the copy. The
-// caller can then change the clock without overwriting its past value.
+// before `at`, the function first copies it to a new entry for `at`, and returns the copy.
 VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
   if (history.empty()) return history[at];
   const auto newest = std::prev(history.end());

@@ -127,9 +127,9 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // The sender's disk was replaced while this message was in flight. As in a real network, the
   // message may still arrive.
   if (sent_at < sender.disk_since) {
-    // The sender got a new disk after it sent this message. Outside the simulator, a node that
-    // learns of this closes its old connection to the sender, and the message is lost. So deliver
-    // the message only if the receiver has not learned of it yet.
+    // Outside the simulator, a node that learns of the new disk closes its old connection to the
+    // sender, and the message is lost. So deliver the message only if the receiver has not learned
+    // of the new disk yet.
     return receiver.known[from.number()] != from.directory_id() &&
            !receiver.lists.contains(from.id(), from.directory_id());
   }
@@ -139,8 +139,8 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // learns the newer one.
   const LogIndex sender_index = sender.lists.own().index;
   const LogIndex receiver_index = receiver.lists.own().index;
-  // The node with the older member list gets the other node's newer list. For simplicity, it keeps
-  // that list even across a restart. A real node would forget it, but would soon get it again.
+  // For simplicity, a simulated node keeps the list that it learns here even across a restart. A
+  // real node would forget the list, but would soon get it again.
   if (sender_index > receiver_index) receiver.lists.add_report(from.id(), sender.lists.own());
   if (receiver_index > sender_index) sender.lists.add_report(to.id(), receiver.lists.own());
   return true;

@@ -94,9 +94,9 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     if (request.is_read) {
       message.operation = QueryRequest{.query = std::move(request.bytes)};
     } else {
-      // The key normally lets the node recognise a repeated request. This request arrives only
-      // once, because we never forward increments to another node. So the key can be random, and
-      // can expire after 1 ms, which keeps snapshots small.
+      // The idempotency key normally lets the node recognise a repeated request. This request
+      // arrives only once, because we never forward increments to another node. So the key can be
+      // random, and can expire after 1 ms, which keeps snapshots small.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),
                                              .command = Bytes::passing(request.bytes)};

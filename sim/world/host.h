@@ -126,9 +126,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Says when the simulator should crash this host. A crash can happen before a disk write, after a
   // write, before a sync, or after a sync. The enum DiskPoint names these four moments.
   struct CrashPoints {
-    // The host can crash before or after a disk write, and before or after a sync. Each of these
-    // four points (see DiskPoint) has a flag here. Set a flag to crash the host the next time it
-    // gets there.
+    // Each DiskPoint has a flag here. Set a flag to crash the host the next time it reaches that
+    // point.
     std::array<bool, 4> next{};
     // The host counts its disk writes and syncs over the whole run. It crashes when a count reaches
     // a number listed here. For example, ordinals[kBeforeSync] = {3} means "crash just before the

@@ -84,9 +84,9 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  // Can the undamaged nodes elect a leader? Usually they can if they form a quorum. But nodes may
-  // have different member lists, and so different ideas of a quorum. So can_elect_leader() also
-  // checks whether any candidate could win with its own list.
+  // Can the undamaged nodes elect a leader? They can if they form a quorum. But nodes may have
+  // different member lists, and so different ideas of a quorum. If the nodes are not a quorum in
+  // every list, can_elect_leader() checks whether any candidate could still win with its own list.
   if (env_.oracles.are_quorum(whole) || can_elect_leader()) {
     // Some disk damage (a lost term and vote) can be repaired only if all other nodes are healthy.
     // `all` is true if they are.

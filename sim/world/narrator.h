@@ -96,8 +96,8 @@ class Narrator {
 
   // Adds a line to the trace.
   // - `who`: the subject of the line, such as "client 0".
-  // - `noise`: set this for a random message loss, so that `tallysim explain` can suggest it as the
-  //   cause of a failure.
+  // - `noise`: set this for a random message loss, so that `tallysim explain` treats it as a
+  //   possible cause of a failure.
   // - `notes`: any events that the line reports, such as `became_leader`.
   void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
             std::vector<NoteKind> notes = {});

@@ -373,9 +373,8 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // The prober sends a command to test whether the nodes can still commit. The nodes first commit a
-  // command, and only then notice that it overflows a counter or that its session has expired. So
-  // these two errors also pass the test.
+  // The nodes first commit a command, and only then notice that it overflows a counter or that its
+  // session has expired. So these two errors also pass the prober's test.
   const bool refused =
       response.outcome == Outcome::kRejected || response.reason == Reason::kExpired;
   if (prober && refused) probe_done_ = true;

@@ -156,9 +156,9 @@ class Verdicts(unittest.TestCase):
             for exit_code, history in histories.items():
                 operations = both_signs if counter_number % 2 else AMBIGUOUS
                 # In the history for which the checker must exit with 1 ("wrong answer"), put errors
-                # into many counters: all from number 17 on, an arbitrary choice. The checker
-                # examines counters in parallel, and its report must not depend on which thread
-                # finds an error first.
+                # into many counters: two out of three, from number 17 on (an arbitrary choice). The
+                # checker examines counters in parallel, and its report must not depend on which
+                # thread finds an error first.
                 if exit_code == 1 and counter_number >= 17:
                     operations = STALE if counter_number % 3 else both_signs[:3]
                 if exit_code == 4 and counter_number % 5 == 3:
@@ -205,10 +205,9 @@ class Verdicts(unittest.TestCase):
             self.assertRegex(result.stderr, "^tallysim: the system gives no more memory; .*\n$")
 
     def test_every_unknown_says_why(self):
-        # Build a history that is hard enough to make the checker give up.
+        # Build a history that is hard enough to make the checker run out of its search budget.
         chain = [unknown(10 * i + k, 1, 0, 2 ** k, upper=10**9) for i in range(9) for k in range(9)]
-        # We want the checker to run out of its search budget. Rejected increments are expensive to
-        # verify, so add 30 of them.
+        # Make the history harder: add 30 rejected increments, which are expensive to verify.
         for j in range(30):
             chain += [operation(1000 + j, 1, 5, 10 + 2 * j, delta=10**9 - 400 - 37 * j, upper=10**9,
                                 status="rejected", reason="bounds"),

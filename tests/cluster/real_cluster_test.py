@@ -1768,7 +1768,7 @@ def test_one_foreign_address_does_not_decide():
         # This proxy delivers the increment, but breaks the connection before the answer gets back.
         wall = LastWords(good.ports[1], frames=0)
         # Give the client two addresses:
-        # 1. The proxy, which delivers the increment but loses the answer.
+        # 1. The proxy above.
         # 2. A node of another cluster, which refuses the client.
         # Neither says whether the increment was applied, so the client must report "unknown".
         peers = f"1=127.0.0.1:{wall.port},2={foreign.address(1)}"

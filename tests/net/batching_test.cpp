@@ -53,9 +53,8 @@ TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
   // While the leader commits a batch, it pauses reading from its clients, so that their requests
   // pile up into a larger batch. deaf_until() is the end of this pause.
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
-  // The leader has stopped reading from its clients until 2000 microseconds. At 300 microseconds,
-  // it appends more entries without having heard from any client. This must not move the end of the
-  // pause.
+  // The pause ends at 2000 microseconds. At 300 microseconds, the leader appends more entries
+  // without having heard from any client. This must not move the end of the pause.
   turn(microseconds(300), 115, 105, /*heard=*/false);
   EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.keeps());

@@ -279,7 +279,7 @@ class TransportTest : public testing::Test {
     if (visitor.answers[0].hello_reply().refusal() == net::REFUSAL_NONE) return {};
     EXPECT_EQ(visitor.answers[0].hello_reply().refusal(), net::REFUSAL_CERTIFICATE);
     // Get the exact reason for the refusal from node 1's event log, because node 1 does not send it
-    // to the caller.
+    // to the visitor.
     return node.last_event();
   }
 

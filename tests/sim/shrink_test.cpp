@@ -164,7 +164,7 @@ SeedReport report(const std::string& verdict, const std::string& clause) {
   return report;
 }
 
-// A fake simulator with a made-up bug. The bug appears when `spec` contains all three of these:
+// A fake simulator with a made-up bug. The bug appears only if `spec` contains all three of these:
 // - a crash of node 1
 // - the loss of one specific message, or random message loss
 // - one specific client operation, or random operations
