@@ -92,7 +92,7 @@ function choose(chosen) {
 const bar = element("div", "", "play");
 for (const one of TOOLS) one.button = button(one.name, one.title, () => choose(one));
 bar.append(
-  "Break something: choose what, and drag over the lanes of nodes",
+  "Break something: choose what, and drag over the rows of nodes",
   ...TOOLS.map((one) => one.button),
 );
 document.querySelector("main").before(bar);
@@ -168,7 +168,7 @@ function continueDrag(event) {
   document.body.append(draft);
 }
 
-// Returns the top and the bottom of a node's lane, which is its row in the picture. Both are
+// Returns the top and the bottom of a node's row in the picture. Both are
 // measured from the top of the canvas.
 function rowOf(node) {
   const scroll = byId("picture").scrollTop;

@@ -28,7 +28,7 @@ const STORIES = [
       {
         text:
           "These three computers, n1, n2 and n3, all store the same counter. If one of them " +
-          "breaks, nothing is lost. Each of them has a lane, and time runs from left to right.",
+          "breaks, nothing is lost. Each of them has a row, and time runs from left to right.",
       },
       {
         text:
@@ -39,7 +39,7 @@ const STORIES = [
       {
         text:
           "n1 has its own vote and that of another computer. Two of three are a majority, so n1 " +
-          "is now the leader, and its lane turns violet. Nobody votes twice in the same " +
+          "is now the leader, and its row turns violet. Nobody votes twice in the same " +
           "election, so there can never be two winners.",
         find: [/elected leader/],
       },
@@ -66,7 +66,7 @@ const STORIES = [
         text: "What happens if nobody can reach the leader any more? Find out:",
         task: {
           words:
-            "Press “Cut off” above the picture. Then drag over the violet lane of n1, from about " +
+            "Press “Cut off” above the picture. Then drag over the violet row of n1, from about " +
             "600 ms to 1300 ms.",
           tool: "Cut off",
           begin: 600000,
@@ -92,7 +92,7 @@ const STORIES = [
       {
         text:
           "The network works again. The old leader hears of term 2, follows the new leader, and " +
-          "gets all entries that it has missed. Look at the curve below its lane: it catches up " +
+          "gets all entries that it has missed. Look at the curve below its row: it catches up " +
           "at once.",
         find: [/ends: fault/, /appended entries/],
         ms: 200,

@@ -1,4 +1,4 @@
-// Draws a run of the simulator: a lane for each node and each client, with time from left to right.
+// Draws a run of the simulator: a row for each node and each client, with time from left to right.
 //
 // The page contains the run as JSON; sim/replay/report.cpp describes its fields. All times are in
 // microseconds of simulated time. Nodes and clients are called endpoints here. The nodes have the

@@ -113,7 +113,7 @@ void LivenessPhase::set_goal(Goal goal) {
   goal_ = goal;
   if (goal == Goal::kNone) return;
   if (goal == Goal::kEqualInSilence) env_.network.hold_clients(true);
-  if (goal == Goal::kServe) ask_for_increment();
+  if (goal == Goal::kServe) send_test_command();
   deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
   if (goal == Goal::kStay) {
     // The faults are over, and all nodes have the same log and state. So from now on, the current
@@ -165,12 +165,12 @@ void LivenessPhase::next_goal() {
 
 // The faults are over, so the nodes should be able to commit again. To test this, a client asks
 // them to execute one command, such as incrementing a counter.
-void LivenessPhase::ask_for_increment() {
+void LivenessPhase::send_test_command() {
   std::vector<NodeId> nodes;
   for (const uint32_t number : healed_) nodes.push_back(env_.hosts[number]->id());
   env_.narrator.line(
       env_.queue.now(), "phase",
-      endpoint_text(kFirstClient + (env_.clients.client_count() - 1)) + " asks for an increment");
+      endpoint_text(kFirstClient + (env_.clients.client_count() - 1)) + " sends a test command");
   env_.clients.probe(std::chrono::hours(1000), std::move(nodes));
 }
 

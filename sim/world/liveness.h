@@ -86,7 +86,7 @@ class LivenessPhase {
   void complete_healed();
   void set_goal(Goal goal);
   void next_goal();
-  void ask_for_increment();
+  void send_test_command();
   uint64_t work_done() const;
   void wait_for_work();
   bool has_backlog() const;

@@ -373,11 +373,9 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // The nodes first commit a command, and only then notice that it overflows a counter or that its
-  // session has expired. So these two errors also pass the prober's test.
-  const bool refused =
-      response.outcome == Outcome::kRejected || response.reason == Reason::kExpired;
-  if (prober && refused) probe_done_ = true;
+  // A rejection also shows that the nodes can commit, because they decide on it after the commit.
+  // This includes a refusal to open a session when the table of sessions is full.
+  if (prober && response.outcome == Outcome::kRejected) probe_done_ = true;
   // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
   client.client->on_response(now(), node_of(envelope.from), response);
@@ -491,12 +489,11 @@ void SimClients::flush(uint32_t number) {
       record(done, lane);
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
-      } else if (done.outcome == Outcome::kOk) {
-        // The cluster has executed our final test command, so it still works. We wait for a real
-        // command, and not just for a session to open, because a broken leader might open sessions
-        // but drop all commands.
+      } else if (has_sessions_ || done.outcome == Outcome::kOk) {
+        // The nodes have decided on the test command: a client with a session retries until they
+        // do. Opening the session is not enough, because a broken leader might drop all commands.
         probe_done_ = true;
-      } else if (!has_sessions_ && !probe_done_) {
+      } else if (!probe_done_) {
         // The test command did not get through, so try again with a new command. Do not resend the
         // old one: nodes without sessions might execute it twice, and the simulator would report
         // that as a bug.

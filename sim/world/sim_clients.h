@@ -61,7 +61,7 @@ class SimClients {
   // no answer within `limit`.
   void probe(Duration limit, std::vector<NodeId> nodes);
   // Returns true once the test command sent by probe() is committed, even if the state machine
-  // rejected it.
+  // rejected it. Also returns true if the command cannot be sent because all sessions are in use.
   bool probe_done() const { return probe_done_; }
 
   void on_receive(uint32_t client, const Envelope& envelope);

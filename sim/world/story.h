@@ -68,8 +68,8 @@ class Story {
     std::string text;
   };
 
-  // The state of one simulated machine at one point in time. The inherited NodeStatus fields are
-  // filled in only if Raft is running on the machine.
+  // The state of one simulated host at one point in time. The inherited NodeStatus fields are
+  // filled in only if Raft is running on the host.
   struct NodeState : NodeStatus {
     uint64_t event = 0;
     VirtualTime at;

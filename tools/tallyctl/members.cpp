@@ -52,7 +52,7 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
 
 // Returns how many more voters may fail before the majority is lost (negative if it is already
 // lost). `silent` lists the unavailable members.
-int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
+int64_t tolerated_failures(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
   // Returns true if voter `id` will be up once the membership change is complete.
   const auto is_running = [&](uint64_t id) {
@@ -72,9 +72,9 @@ int64_t spare_count(const MemberMap& members, const MemberMap& silent) {
 // Returns how many of the running voters may fail without stopping the group, while the members
 // change from `before` to `after`. During the change, the group needs a majority of both the old
 // and the new voters.
-int64_t spare_count_during(const MemberMap& before, const MemberMap& after,
-                           const MemberMap& silent) {
-  return std::min(spare_count(before, silent), spare_count(after, silent));
+int64_t tolerated_failures_during(const MemberMap& before, const MemberMap& after,
+                                  const MemberMap& silent) {
+  return std::min(tolerated_failures(before, silent), tolerated_failures(after, silent));
 }
 
 // Returns the members whose address in `after` differs from their address in `before`.
@@ -494,9 +494,10 @@ std::map<uint64_t, uint64_t> Changer::lags() const {
 void Changer::print_plan() const {
   const MemberMap silent = silent_members();
   const MemberMap unavailable = unavailable_members();
-  const auto may_fail = [](int64_t spare) {
-    return spare < 0 ? "the leader refuses this step, because too few of them answer"
-                     : fmt::format("{} more may fail", spare == 0 ? "no" : std::to_string(spare));
+  const auto may_fail = [](int64_t tolerated) {
+    return tolerated < 0
+               ? "the leader refuses this step, because too few of them answer"
+               : fmt::format("{} more may fail", tolerated == 0 ? "no" : std::to_string(tolerated));
   };
   const std::vector<MemberMap> all = steps();
   fmt::print("now:    {}\n", describe(all.front()));
@@ -509,16 +510,16 @@ void Changer::print_plan() const {
           ". Until this step is complete, it needs {} of the voters {}, and also {} of {}: {}",
           before.size() / 2 + 1, fmt::join(before, ", "), after.size() / 2 + 1,
           fmt::join(after, ", "),
-          may_fail(spare_count_during(all[step - 1], all[step], unavailable)));
+          may_fail(tolerated_failures_during(all[step - 1], all[step], unavailable)));
     }
     for (const net::Member& member : moved(all[step - 1], all[step])) {
       text += fmt::format("; node {} gets the address {}", member.id(), member.address());
     }
     fmt::print("step {}: {}\n", step, text);
   }
-  const int64_t spare = spare_count(all.back(), unavailable);
+  const int64_t tolerated = tolerated_failures(all.back(), unavailable);
   fmt::print("after:  {}{}\n", describe(all.back()),
-             unavailable.empty() || spare < 0 ? "" : ". Now, " + may_fail(spare));
+             unavailable.empty() || tolerated < 0 ? "" : ". Now, " + may_fail(tolerated));
   for (const auto& [id, member] : unavailable) {
     fmt::print("node {} {}\n", id,
                silent.contains(id) ? "does not answer the leader"
@@ -544,7 +545,7 @@ void Changer::print_plan_json() const {
     }
     return fmt::format("\"voters\":[{}],\"learners\":[{}],\"majority\":{},\"may_fail\":{}",
                        fmt::join(voters, ","), fmt::join(learners, ","), voters.size() / 2 + 1,
-                       spare_count(members, unavailable));
+                       tolerated_failures(members, unavailable));
   };
   std::string steps_json;
   for (size_t step = 1; step < all.size(); ++step) {
@@ -556,7 +557,7 @@ void Changer::print_plan_json() const {
     steps_json +=
         fmt::format("{}{{{},\"may_fail_during\":{},\"moved\":[{}]}}", step == 1 ? "" : ",",
                     members_json(all[step]),
-                    spare_count_during(all[step - 1], all[step], unavailable), moved_json);
+                    tolerated_failures_during(all[step - 1], all[step], unavailable), moved_json);
   }
   std::string behind_json;
   for (const auto& [id, lag] : lags()) {
