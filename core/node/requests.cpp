@@ -61,10 +61,12 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       return;
     }
   }
-  // If the table of idempotency keys is full, a follower refuses the request itself instead of
-  // forwarding it. This way, the client knows for sure that the request was not applied. After
-  // forwarding, we could not promise that: the network may duplicate the request, and the leader
-  // may refuse one copy but apply the other.
+  // A follower refuses the request itself if it has no room for the idempotency key. The client
+  // then knows for sure that the request was not applied.
+  //
+  // A refusal from the leader would not prove this, because the network may deliver a forwarded
+  // request twice. The leader could refuse the first copy for lack of room, and then apply the
+  // second copy after old keys have expired.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);

@@ -163,8 +163,10 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
     return;
   }
   note(NoteKind::transfer_received, from);
-  // A new leader normally waits for the old leader's lease to expire. After a handover there is no
-  // need, because the old leader gave up its lease, and all earlier leases have ended.
+  // If this node wins, it need not wait for any lease to end before it commits. (A lease lets a
+  // leader answer reads on its own, so those reads could miss a new leader's writes.) The current
+  // leader gave up its lease when it asked this node to take over. The leases of all earlier
+  // leaders have ended too, because the current leader waits for that before it hands over.
   leases_end_at_ = Time::min();
   // The leader has asked this node to take over, so start the election without a pre-vote. A
   // pre-vote would fail, because the other nodes refuse it while they still hear from a leader.

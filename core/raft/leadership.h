@@ -91,8 +91,9 @@ struct Leadership {
     // damage. This is when the leader last noticed such a loss. Replies to earlier messages are out
     // of date and are ignored.
     Time loss_known_at = Time::min();
-    // When a follower reports a damaged log, we first check that we are still the leader, by
-    // sending a round of heartbeats. This is the number of that round.
+    // Only the current leader knows which entries a damaged follower must get back. So before we
+    // tell it, we confirm our leadership with a round of heartbeats. This number identifies that
+    // round.
     uint64_t repair_round = 0;
     // The follower must restore its damaged log up to this index, so that it has all committed
     // entries again. We tell it the index only after a quorum confirms that we are still the

@@ -129,9 +129,8 @@ std::string RedisServer::choose_session(Connection& connection, std::string_view
 bool RedisServer::may_join_bundle(const Connection& connection, const RedisCommand& command) const {
   const RedisBundle& bundle = connection.bundle;
   const size_t names = parsed_.arguments.size() - 1;
-  // `names` is the number of counter names in the command: 2 for "MGET a b", and 0 for DBSIZE,
-  // which is about the whole database. DBSIZE cannot share a log entry with other commands, because
-  // a log entry can only access counters by name.
+  // Only reads that name their counters can go into a log entry. So `names > 0` excludes DBSIZE,
+  // which counts all counters.
   return command.kind == RedisCommandKind::kRead && names > 0 && !bundle.empty() &&
          !connection.bundle_sent && !connection.bundle_closed && parsed_.consumed <= kBundleBytes &&
          bundle.read_count() + names <= kReadsPerIncrement * bundle.increment_count();

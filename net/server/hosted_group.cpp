@@ -541,9 +541,10 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
   has_news_ = true;
   if (request == nullptr) return node_->receive(std::move(envelope));
   metrics_.on_request(from_client, monotonic_now);
-  // Every node stores each reply until the client acknowledges it. Commands with several operations
-  // have long replies, so a bad client could use them to fill the nodes' memory. So only the nodes'
-  // own Redis servers may send such commands.
+  // A client may not send a command with several operations directly. Only the Redis server that
+  // runs inside each node may send such commands. They have long replies, and every node stores
+  // each reply until the client acknowledges it. So a bad client could fill the nodes' memory by
+  // never acknowledging the replies.
   if (from_client && has_counters_ && has_several_operations(*request)) {
     return refuse(envelope, Outcome::kRejected, Reason::kBadRequest,
                   "a command may change only one counter; to change several at once, use MULTI and "

@@ -156,11 +156,14 @@ class ChainFiller {
   // Returns true if we can skip requirement number `s`, because meeting the next requirement
   // guarantees that this one is met too.
   bool is_implied_by_next(uint32_t s) const {
-    // We want to skip stages_[s] and check only stages_[s + 1]. That needs stages_[s + 1] to exist,
-    // and to describe the same increase of the counter.
+    // Each element of stages_ requires the counter to reach some value by a time limit. Skipping
+    // stages_[s] saves the caller one step of the search. This is safe only if a next requirement
+    // exists and lies between the same two successful operations (it has the same `item`). The next
+    // requirement then asks for at least the same value.
     if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
-    // Return true if no further increment is invoked before the next deadline. Whatever the counter
-    // can reach by then, it can already reach now.
+    // The increments that meet stages_[s + 1] must also be early enough for stages_[s]. This is
+    // certain if no increment was invoked between the two time limits. pool_[released_] is the
+    // first increment that was invoked after the limit of stages_[s].
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
   }
 

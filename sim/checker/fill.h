@@ -99,12 +99,18 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// Suppose that the counter rose by 8, and increments by 3 and by 5 got no answer. This function
-// concludes that both took effect. It does this for every rise in `stages`, choosing from the
-// increments in `pool`. It reports its result like fill_chain(), which is faster but needs
-// increment sizes that divide one another.
-// REQUIRES: the size of each rise is known exactly; both lists are sorted by time (ties in `pool`
-// by index).
+// Finds out which of the unanswered increments in `pool` took effect. Each element of `stages` says
+// that the counter went from one value to a higher one by a certain time. The function chooses
+// increments that add up to each of these differences. For example, if the counter went from 10 to
+// 18, and `pool` holds increments by 3 and by 5, both took effect.
+//
+// The function accepts increments of any size. fill_chain() is faster, but needs sizes that divide
+// one another. Both report their results in the same way.
+//
+// REQUIRES:
+// - Each element of `stages` names one exact value to reach (low == high).
+// - `stages` is sorted by `limit`.
+// - `pool` is sorted by `invoke`. Increments with the same `invoke` are sorted by `index`.
 Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
                 Filling& filling, FillFailure& failure);
 

@@ -95,10 +95,9 @@ struct Part {
 // 1 + 1.
 using Choice = std::vector<Part>;
 
-// Suppose that the counter went from 5 to 17 without any successful increment. Increments that got
-// no answer must then have added 12, perhaps as 10 + 2 or as 6 + 6. A Frame holds these
-// alternatives and marks the one being tried. The backtracking search has one Frame on its stack
-// for each such rise.
+// One level of the backtracking search. Suppose that a counter rose by 12, but no client was told
+// that its increment had succeeded. Then unanswered increments must have added the 12, perhaps as
+// 10 + 2 or as 6 + 6. A Frame holds these alternatives, and marks the one being tried.
 struct Frame {
   // Several combinations of increments may have the right sum, such as 10 + 2 and 6 + 6 for 12. The
   // search tries the combinations in this list one after another.

@@ -100,17 +100,17 @@ bool MonotoneSolver::compute_deadlines() {
     // Suppose that operation `p` read 8 and returned at time 100. The counter only grows, so all
     // operations that saw less than 8 must have taken effect by time 100, too.
     deadline = std::min(deadline, item(p).ret);
-    // Suppose that the previous operation left 5, and `p` started from 9. At time 100, a client got
-    // a refusal because the counter had reached 7. Then the previous operation had taken effect by
-    // time 100. Lower its deadline to match.
+    // A refused increment can also reveal the counter's value. Suppose that it shows the value 7 at
+    // time 100. The counter only grows, so all operations that saw less than 7 must have taken
+    // effect by time 100.
     apply_refusals_above(height_after(p));
     deadlines_[p] = deadline;
   }
   return true;
 }
 
-// Works out why the server refused each increment: either the counter was still too low, or it was
-// already too high.
+// An increment with bounds is refused if the new value would lie outside them. This function works
+// out for each refused increment whether the value was too low or too high.
 Answer MonotoneSolver::settle_refusals() {
   if (refusals_.empty()) return Answer::kOk;
   for (;;) {

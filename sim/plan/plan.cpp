@@ -368,8 +368,9 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   std::vector<std::pair<uint64_t, int64_t>> drawn;
   for (int64_t node = 1; node <= params.nodes(); ++node) drawn.emplace_back(bits(node - 1), node);
   std::sort(drawn.begin(), drawn.end());
-  // Flip a coin: must the cluster recover with all nodes running, or with only a majority? If
-  // membership can change, use all nodes, because any could be needed.
+  // After the faults, the simulator brings back either all nodes or only a majority, chosen at
+  // random. If the run can change the members, bring back all, because we do not know yet which
+  // nodes will form a majority.
   const bool all = bits(kAllHealedKey) % 2 == 0 || params.spares() > 0;
   const size_t count = all ? drawn.size() : drawn.size() / 2 + 1;
   std::vector<int64_t> healed;

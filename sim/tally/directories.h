@@ -48,8 +48,8 @@ class Directories {
   // Returns true if `peer`'s node id appears in `host`'s own member list, or in a newer list that
   // `host` has received.
   bool has_heard_of(const TallyHost& host, const TallyHost& peer) const;
-  // Returns the numbers of the `running` hosts that missed too many membership changes to ever
-  // reconnect. The operator must replace them.
+  // A node can never reconnect if all members that it knows were replaced while it was down.
+  // Returns which of the `running` hosts are in this situation. The operator must replace them.
   std::vector<uint32_t> left_behind(const std::vector<const TallyHost*>& running) const;
 
  private:

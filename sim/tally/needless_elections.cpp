@@ -277,8 +277,8 @@ void NeedlessElections::check_step_down(const TallyHost& host, const Watched& no
 void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
                                    Oracles& oracles) const {
   if (host.node().last_output().accepted.empty()) return;
-  // Use `full_before` rather than `full`. A follower may have reported a full disk just after the
-  // leader accepted the write, and that is not the leader's fault.
+  // A leader must refuse writes if it knows that too many disks are full. So count only the reports
+  // of full disks that it had before this write (`full_before`).
   const bool has_room = host.node().raft().members().quorum_value<bool>(
       [&](NodeId id) { return (node.full_before >> (id.value() - 1) & 1) == 0; });
   if (has_room) return;

@@ -106,8 +106,8 @@ class NeedlessElections {
     // We need to notice when a leader adds a member. So we keep its previous list of members here,
     // as a bit mask. Bit N stands for node N.
     uint32_t members = 0;
-    // The followers whose disks the leader definitely knows to be full. Reports that have only just
-    // arrived are not included. Bit 0 stands for node 1.
+    // The followers that had reported a full disk to the leader before its current step. Bit 0
+    // stands for node 1.
     uint32_t full_before = 0;
     // For a leader: the followers that have reported a damaged log at any time in this term. Bit 0
     // stands for node 1.

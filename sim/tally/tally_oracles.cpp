@@ -252,9 +252,10 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
 const TallyOracles::Watched& TallyOracles::watched_as(const Member& member) const {
   const Watched& newest = nodes_[member.id.value() - 1];
   for (const Watched& earlier : newest.earlier) {
-    // Several nodes may have used this node id, one after another, and the loop visits them oldest
-    // first. If `directory_id` is 0, the member has been in the group from the start, so the first
-    // node is the right one.
+    // Find the node that `member`, an entry in the group's member list, refers to. A node that
+    // loses its disk is replaced by a new node with the same node id. So compare `directory_id`,
+    // the random id of a node's data directory. The group's original members may be listed with a
+    // `directory_id` of 0. Such an entry refers to the oldest node, which this loop visits first.
     if (member.directory_id == 0 || member.directory_id == earlier.directory_id) return earlier;
   }
   return newest;
@@ -568,8 +569,8 @@ void TallyOracles::check_log(const TallyHost& host, Watched& watched, LogIndex f
 // If this node is the leader that created the entry, also checks that the change is allowed.
 void TallyOracles::learn_members(const TallyHost& host, Watched& watched, const Entry& entry) {
   const std::optional<Members> next = Members::decode(entry.data.view());
-  // If the entry is malformed, the node crashes with a failed CHECK. That already exposes the bug,
-  // so just return.
+  // `next` is empty if the entry is malformed. We need not report that bug here, because
+  // Raft::learn_members() decodes the same entry and reports it with a failed CHECK.
   if (!next) return;
   const MembersAt before = watched.members_at.back();
   watched.members_at.push_back({entry.index, *next});

@@ -148,9 +148,10 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // Show why all operations on one counter must stand together. The verifier resets its value to 0
-  // whenever it moves to a different counter. In the order below, this happens just before the get,
-  // so the get's wrong result of 0 would look correct.
+  // The verifier must reject the order {0, 3, 1}, because it puts operation 3 (on counter "c2")
+  // between operations 0 and 1 (both on "c"). Such an order could hide a wrong answer. Operation 0
+  // raises "c" to 1, but the verifier starts again from 0 when it comes back to "c". So if the get
+  // (operation 1) wrongly returns 0, that answer would look correct.
   history_[1].value = 0;
   expect_wrong({0, 3, 1}, "do not stand together");
 }

@@ -122,9 +122,9 @@ def test_a_key_counts_once():
         refused = ("inc", "empty", "-1", "--once", "order-4711", "--min", "0")
         cluster.ctl(*refused, code=5)  # the counter would fall below 0
         cluster.ctl("inc", "empty", "5")
-        # Repeat the refused decrement with the same idempotency key. The counter is now high
-        # enough, but the cluster must still refuse. The error message must say that this is the
-        # answer to the first attempt.
+        # Repeat the refused increment by -1 with the same idempotency key. The cluster must return
+        # the refusal that it stored for this key, although the counter is now high enough. The
+        # error message must say that this is the answer to the first attempt.
         said = cluster.ctl(*refused, code=5).stderr
         expect("the answer to the first increment with this key" in said, said)
         outcome = ("outcome", "stock", "--once")

@@ -177,9 +177,9 @@ TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // The leader must go back to waiting for requests once this is useful again. Here, all 10 clients
-  // send a new request right after each batch. The leader still tries waiting once in 64 batches,
-  // so 64 batches are enough for it to notice.
+  // The leader has stopped delaying its writes for larger batches, because that did not help. But
+  // it still tries a delay in every 64th batch. From now on, delays do help, so the leader must use
+  // them again within 64 batches.
   for (int i = 0; i < 64; ++i) batch(10, 10);
   EXPECT_TRUE(waited_);
   batch(10, 10);

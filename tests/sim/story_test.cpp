@@ -99,9 +99,9 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   World world(spec);
   RunResult result = world.run();
   ASSERT_TRUE(result.violation.has_value());
-  // This test needs explain_text() to list the events that caused the violation. For a "hang"
-  // violation, it would describe the end of the run instead. So change the violation's type to
-  // "durability".
+  // The run has failed with a "hang", for which explain_text() describes only the end of the run.
+  // We want to test its list of causes, so pretend that the "durability" oracle has reported the
+  // failure.
   result.violation->oracle = "durability";
   const std::string text = explain_text(spec, result, world.story(), 10);
   EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 40) << text;
