@@ -11,7 +11,6 @@ import contextlib
 import json
 import os
 import pathlib
-import signal
 import socket
 import struct
 import subprocess
@@ -202,11 +201,11 @@ def test_urgent_data_does_not_stall_a_connection():
         cluster.wait_leader()
         with connect(cluster.redis_ports[1]) as client:
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            os.kill(cluster.pids()[1], signal.SIGSTOP)
+            cluster.pause(1)
             client.sendall(b"PI")
             client.sendall(b"!", socket.MSG_OOB)
             client.sendall(b"NG\r\n")
-            os.kill(cluster.pids()[1], signal.SIGCONT)
+            cluster.resume(1)
             expect(client.recv(100) == b"+PONG\r\n", "the command is answered")
 
 
