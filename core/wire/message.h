@@ -51,14 +51,14 @@ struct AppendRequest {
   // When the leader sent this message, by the leader's clock. The follower copies this time into
   // its answer, so that the leader knows how recently it had contact with the follower.
   Time sent_at;
-  // With a lease, a leader answers reads without asking its followers, so it may not notice that it
-  // was replaced. Its successor must therefore wait for the lease to end before committing writes.
-  // This field says how long to wait, counted from this message's arrival. It also covers the
-  // leases of earlier leaders. It is 0 if no leader has a lease (see RaftConfig::lease).
+  // If the receiver becomes the leader, it must not commit until this long after the message
+  // arrived. Until then, the sender or an earlier leader may still hold a lease, which lets it
+  // answer reads without asking other nodes. Those reads would miss the new writes.
+  // The value is 0 if no leader has a lease (see RaftConfig::lease).
   Duration lease{};
-  // A follower with a damaged log picks an id for its repair, and the leader copies the id into
-  // this field. The follower checks the id, because a delayed message could belong to an earlier
-  // repair. Normally 0.
+  // The id of the repair that this message belongs to, or 0 if there is none. A follower with a
+  // damaged log picks a new id for each repair, and the leader repeats it here. So the follower can
+  // recognise delayed messages from an earlier repair.
   uint64_t repair = 0;
   // A follower with a damaged log is fully repaired once it has all entries up to this index on
   // disk. 0 means "not known yet".

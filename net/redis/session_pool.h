@@ -2,10 +2,10 @@
 // commands of thousands of client connections.
 //
 // A session allows only kSessionWindow unanswered requests at a time, so the pool opens as many
-// sessions as it needs. Each session has its own object of the class
-// Client (core/client/client.h). This object gives each increment a sequence number, and repeats
-// the request with the same number until the outcome is known. It sends all requests to the node in
-// which the pool runs. If this node is a follower, it forwards them to the leader.
+// sessions as it needs. Each session has its own Client (core/client/client.h). The Client gives
+// each increment a sequence number, and repeats the request with the same number until the outcome
+// is known. It sends all requests to the node in which the pool runs. If this node is a follower,
+// it forwards them to the leader.
 //
 // A session is opened when it is first needed. Unused sessions expire.
 //
@@ -79,8 +79,7 @@ class SessionPool {
   size_t open_count() const { return open_count_; }
 
  private:
-  // One session of the pool. It has its own Client object, which keeps track of the
-  // session's sequence numbers and retries.
+  // One session of the pool. Its Client keeps track of sequence numbers and retries.
   struct Session {
     std::unique_ptr<Client> client;
     // True if this session is in touched_, the list of sessions that have requests to send.

@@ -130,14 +130,14 @@ class MonotoneSolver {
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // A client can send an increment with a limit, such as "do not exceed 10". Different increments
-  // can have different limits. These fields hold the lowest and the highest limit of all increments
-  // in pool_, converted by height().
+  // The lowest and the highest upper bound among the increments in pool_. For example, "add 1, but
+  // do not exceed 10" has the upper bound 10. Both fields store the result of height(), so that
+  // they also work for a counter that counts down.
   uint64_t pool_upper_min_ = kHeightMax;
   uint64_t pool_upper_max_ = 0;
-  // A client may send "add 1 only if the result is at least 5", and get no reply. That condition is
-  // harmless if the counter starts at 5 and only grows, because it always holds. This flag is true
-  // if all such conditions are harmless, so the solver can ignore them.
+  // True if the solver can ignore the lower bounds of the increments in pool_, because all of them
+  // always hold. For example, "the result must be at least 5" always holds if the counter starts at
+  // 5 and only grows.
   bool pool_lower_harmless_ = true;
   std::vector<Gap> gaps_;
   std::vector<Refusal> refusals_;

@@ -114,8 +114,7 @@ class Search {
   // A saved position of the search. If the search gets stuck, it can go back to this position.
   struct Snapshot {
     Layer layer;
-    // The search works through the successful increments one by one. When it backtracks, it must
-    // know how far it had got. This is the number of increments processed so far.
+    // How many of the successful increments the search had processed at this position.
     size_t depth;
     // True if the search has taken no shortcuts so far. Only then does a failed search prove that
     // the history is wrong.

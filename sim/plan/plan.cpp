@@ -284,8 +284,8 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   // choice, because it must hit the leader.
   const bool any_target = fault.target_size() > 0 && fault.kind() != ISOLATE_LEADER &&
                           fault.kind() != BRIDGE && fault.kind() != CHANGE_MEMBERS && !takes_turns;
-  // Half of the time, turn "when a node becomes the leader, crash node 3" into "when a node becomes
-  // the leader, crash that node". The same goes for other events and faults.
+  // In half of the cases, aim the fault at the node whose event triggers it. For example, if an
+  // election triggers a crash, the new leader is the node that crashes.
   if (any_target && drawer.between(entry, Aspect::kSubject, 0, 1) == 1) {
     fault.clear_target();
     fault.add_target()->set_role(SUBJECT);

@@ -373,8 +373,8 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // A rejection also shows that the nodes can commit, because they decide on it after the commit.
-  // This includes a refusal to open a session when the table of sessions is full.
+  // The nodes reject a valid request only after they have committed it. So a rejection also proves
+  // that they can commit, even if it only says that all sessions are in use.
   if (prober && response.outcome == Outcome::kRejected) probe_done_ = true;
   // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
@@ -490,8 +490,9 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (has_sessions_ || done.outcome == Outcome::kOk) {
-        // The nodes have decided on the test command: a client with a session retries until they
-        // do. Opening the session is not enough, because a broken leader might drop all commands.
+        // The cluster has answered the test command, so it works. With sessions, even an error
+        // proves this, because the client keeps retrying until the nodes have committed the
+        // command.
         probe_done_ = true;
       } else if (!probe_done_) {
         // The test command did not get through, so try again with a new command. Do not resend the
