@@ -373,8 +373,8 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // The nodes reject a valid request only after they have committed it. So a rejection also proves
-  // that they can commit, even if it only says that all sessions are in use.
+  // The nodes can reject the prober's requests only after committing them. So a rejection also
+  // proves that they can commit, even if it only says that all sessions are in use.
   if (prober && response.outcome == Outcome::kRejected) probe_done_ = true;
   // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
@@ -491,8 +491,8 @@ void SimClients::flush(uint32_t number) {
         schedule_next(number, done.operation_id);
       } else if (has_sessions_ || done.outcome == Outcome::kOk) {
         // The cluster has answered the test command, so it works. With sessions, even an error
-        // proves this, because the client keeps retrying until the nodes have committed the
-        // command.
+        // proves this, because the client keeps retrying until the command is committed.
+        // It would not be enough to see the session open: a broken leader might drop all commands.
         probe_done_ = true;
       } else if (!probe_done_) {
         // The test command did not get through, so try again with a new command. Do not resend the
