@@ -76,7 +76,7 @@ void RedisBundle::clear() {
   weight_ = 0;
 }
 
-size_t RedisBundle::put_replies(std::string_view answers, bool resp3, std::string& out) const {
+size_t RedisBundle::put_replies(std::string_view& answers, bool resp3, std::string& out) const {
   size_t error_count = 0;
   std::string_view known = known_replies_;
   for (const Reply& reply : replies_) {

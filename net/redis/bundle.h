@@ -65,10 +65,10 @@ class RedisBundle {
 
   // ---- Replying
 
-  // Appends one Redis reply to `out` for each command that was added. `answers` is what the state
-  // machine returned for these commands. `resp3` selects version 3 of the Redis protocol. Returns
-  // how many of the replies are errors.
-  size_t put_replies(std::string_view answers, bool resp3, std::string& out) const;
+  // Appends one Redis reply to `out` for each command that was added, and returns how many of the
+  // replies are errors. Takes the results of the commands from the front of `answers`, which is the
+  // state machine's reply. `resp3` selects version 3 of the Redis protocol.
+  size_t put_replies(std::string_view& answers, bool resp3, std::string& out) const;
   // Appends an error reply for each command to `out`: `write_error` for increments and
   // transactions, and `read_error` for reads. Returns the number of replies.
   size_t put_errors(std::string_view write_error, std::string_view read_error,

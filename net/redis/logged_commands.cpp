@@ -22,6 +22,12 @@ constexpr std::string_view kUnknown =
 // Consecutive commands of a client are combined into one log entry, until the entry has this many
 // bytes. Larger entries would hardly be faster, and would delay other clients.
 constexpr size_t kBundleBytes = size_t{16} << 10;
+// If at least this many clients have sent increments at the same time, the server combines them
+// into one request, which saves processor time. With fewer clients, it must not: the leader then
+// counts their requests to decide when to write to disk (net/server/batching.h).
+constexpr size_t kCombinedClientsMin = 25;
+// The most increments that fit into one combined request. Each takes at least 4 bytes.
+constexpr size_t kCombinedIncrementsMax = kBundleBytes / 4;
 // A transaction may have at most this many commands, and may read or increment at most this many
 // counters. All its results come back in a single reply, which must not get too long.
 constexpr size_t kTransactionSizeMax = 4096;
@@ -105,18 +111,16 @@ std::string RedisServer::refusal(std::string_view name) const {
   return fmt::format("MOVED {} {}", key_slot(name), address);
 }
 
-// Picks the session through which this connection sends its next increments. The session lets the
-// cluster recognize a retry, so that no increment is applied twice. Returns an error message for
-// the client, or an empty string on success.
-std::string RedisServer::choose_session(Connection& connection, std::string_view name) {
+// Checks whether this node can accept another increment now. Returns an error message for the
+// client, or an empty string if it can.
+std::string RedisServer::admit(std::string_view name) {
   std::string error = refusal(name);
-  if (!error.empty()) return error;
-  const bool full = under_way_ >= config_.limits.waiting_count_max;
-  const auto session_index = full ? std::optional<uint32_t>() : pool_.choose();
-  if (session_index) {
-    connection.session_index = *session_index;
-    return {};
-  }
+  if (!error.empty() || under_way_ < config_.limits.waiting_count_max) return error;
+  return shed();
+}
+
+// Counts an increment that is refused because of overload, and returns the error for the client.
+std::string RedisServer::shed() {
   ++counts_.shed;
   return std::string(kTooManyUnderWay);
 }
@@ -136,10 +140,10 @@ bool RedisServer::may_join_bundle(const Connection& connection, const RedisComma
          bundle.read_count() + names <= kReadsPerIncrement * bundle.increment_count();
 }
 
-// Returns true if the number of counters could be at 90 % of its limit or above once the commands
-// in `bundle` are executed. Assumes the worst case, in which every increment creates a new counter.
-bool RedisServer::is_near_counter_limit(const RedisBundle& bundle) const {
-  const uint64_t count = counters().counter_count() + bundle.increment_count();
+// Returns true if the number of counters could be at 90 % of its limit or above after
+// `increment_count` more increments. Assumes the worst case, in which each creates a new counter.
+bool RedisServer::is_near_counter_limit(size_t increment_count) const {
+  const uint64_t count = counters().counter_count() + increment_count;
   return 10 * count >= 9 * config_.limits.record_count_max;
 }
 
@@ -153,9 +157,10 @@ RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand
   // Creating a counter fails if there are too many counters. All other commands in the same request
   // would then fail, too. So near the limit, a command that creates a counter gets a request of its
   // own.
-  const bool alone = is_near_counter_limit(bundle) && counters().value(arguments[1]) == 0;
+  const bool alone =
+      is_near_counter_limit(bundle.increment_count()) && counters().value(arguments[1]) == 0;
   if (bundle.empty()) {
-    const std::string error = choose_session(connection, arguments[1]);
+    const std::string error = admit(arguments[1]);
     if (!error.empty()) return refuse(connection, error);
     connection.bundle_closed = alone;
   } else if (alone || connection.bundle_closed || bundle.command().size() >= kBundleBytes ||
@@ -168,34 +173,92 @@ RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand
   return Step::kDone;
 }
 
+// Queues the commands that this connection has collected. The next submit() sends them to the Raft
+// node.
 void RedisServer::send_bundle(Connection& connection) {
   connection.bundle_sent = true;
   under_way_ += connection.bundle.weight();
-  pool_.start(now_, connection.session_index, uint64_t{connection.index} << 32,
-              Client::Execute{Bytes::passing(connection.bundle.command())});
-  connection.bundle.drop_command();
+  outgoing_.push_back(connection.index);
 }
 
-void RedisServer::on_bundle_done(Connection& connection, const Client::Done& done) {
-  RedisBundle& bundle = connection.bundle;
-  under_way_ -= bundle.weight();
-  connection.bundle_sent = false;
-  if (connection.fd >= 0) {
-    mark_dirty(connection);
+// Turns the commands that clients have just sent into requests for the Raft node. If there are many
+// clients, several of them share one request.
+void RedisServer::start_requests() {
+  // If a request would create too many counters, all its commands fail. One client must not make
+  // the commands of other clients fail. So near the limit, send each client's commands separately.
+  const bool combines = outgoing_.size() >= kCombinedClientsMin &&
+                        !is_near_counter_limit(under_way_ + kCombinedIncrementsMax);
+  std::span<const uint32_t> rest = outgoing_;
+  while (!rest.empty()) {
+    std::string command;
+    size_t count = 0;
+    do {
+      RedisBundle& bundle = connections_[rest[count++]]->bundle;
+      command += bundle.command();
+      bundle.drop_command();
+    } while (combines && count < rest.size() &&
+             command.size() + connections_[rest[count]]->bundle.command().size() <= kBundleBytes);
+    start_request(rest.first(count), command);
+    rest = rest.subspan(count);
+  }
+  outgoing_.clear();
+}
+
+// Sends `command` to the Raft node as one request. `senders` lists the connections whose increments
+// it contains, in order.
+void RedisServer::start_request(std::span<const uint32_t> senders, std::string_view command) {
+  const std::optional<uint32_t> session_index = pool_.choose();
+  if (!session_index) {
+    for (const uint32_t index : senders) fail_bundle(*connections_[index], shed());
+    return;
+  }
+  for (size_t i = 1; i < senders.size(); ++i) {
+    connections_[senders[i - 1]]->next_in_request = connections_[senders[i]].get();
+  }
+  pool_.start(now_, *session_index, uint64_t{senders.front()} << 32,
+              Client::Execute{Bytes::passing(command)});
+}
+
+// Passes the result of a request on to all clients whose commands it contained. `first` is the
+// first of these clients.
+void RedisServer::on_bundles_done(Connection& first, const Client::Done& done) {
+  std::string_view answers = done.reply;
+  for (Connection* next = &first; next != nullptr;) {
+    Connection& connection = *next;
+    next = std::exchange(connection.next_in_request, nullptr);
     // In two cases, the state machine has produced a reply, which we translate for the Redis
     // client:
     // - kOk: it executed the commands.
     // - kRefused: the only command was an increment, and it would have overflowed.
     if (done.outcome == Outcome::kOk || done.reason == Reason::kRefused) {
-      counts_.errors += bundle.put_replies(done.reply, connection.resp3, connection.out);
+      counts_.errors += connection.bundle.put_replies(answers, connection.resp3, connection.out);
+      end_bundle(connection);
+    } else if (done.outcome == Outcome::kUnknown) {
+      counts_.unknown += connection.bundle.increment_count();
+      fail_bundle(connection, kUnknown);
     } else {
-      const bool unknown = done.outcome == Outcome::kUnknown;
-      if (unknown) counts_.unknown += bundle.increment_count();
-      counts_.errors += bundle.put_errors(unknown ? kUnknown : not_executed_text(done.reason),
-                                          kNoLeader, connection.out);
+      fail_bundle(connection, not_executed_text(done.reason));
     }
   }
-  bundle.clear();
+}
+
+// Replies to all commands in the connection's bundle with an error. Increments get `error`.
+void RedisServer::fail_bundle(Connection& connection, std::string_view error) {
+  counts_.errors += connection.bundle.put_errors(error, kNoLeader, connection.out);
+  end_bundle(connection);
+}
+
+// Cleans up after all commands in the connection's bundle have been answered. The connection can
+// then continue with its next commands.
+void RedisServer::end_bundle(Connection& connection) {
+  under_way_ -= connection.bundle.weight();
+  connection.bundle_sent = false;
+  connection.bundle.clear();
+  if (connection.fd >= 0) {
+    mark_dirty(connection);
+  } else {
+    std::string().swap(connection.out);  // the client is gone
+  }
   resume(connection);
 }
 
@@ -274,15 +337,16 @@ void RedisServer::execute_transaction(Connection& connection) {
     // A transaction such as "MULTI, PING, EXEC" neither reads nor changes a counter. It needs no
     // log entry, so send its replies right away.
     put_array(connection.out, transaction->bundle.size());
-    counts_.errors += transaction->bundle.put_replies({}, connection.resp3, connection.out);
+    std::string_view no_answers;
+    counts_.errors += transaction->bundle.put_replies(no_answers, connection.resp3, connection.out);
     return;
   }
-  const std::string error = choose_session(connection, {});
+  const std::string error = admit({});
   if (!error.empty()) return fail(connection, error);
   connection.bundle.add_transaction(transaction->bundle);
   // If the transaction would create too many counters, its whole log entry is refused. So near the
   // counter limit, keep the client's later commands out of this entry, or they could fail with it.
-  connection.bundle_closed = is_near_counter_limit(connection.bundle);
+  connection.bundle_closed = is_near_counter_limit(connection.bundle.increment_count());
 }
 
 }  // namespace tally

@@ -144,7 +144,7 @@ void RedisServer::adopt(int fd) {
 // ---- Reading ----
 
 void RedisServer::on_connection_ready(Connection& connection, uint32_t events) {
-  now_ = loop_.woke_at();
+  now_ = monotonic_now();
   if ((events & (EPOLLERR | EPOLLHUP)) != 0) return close(connection);
   if ((events & EPOLLOUT) != 0) mark_dirty(connection);
   if ((events & EPOLLIN) != 0) receive(connection, events);
@@ -313,7 +313,7 @@ void RedisServer::handle_timeouts() {
 
 Time RedisServer::deadline() const {
   const bool serves = read_index_ && owner_.redis_state().applied_index() >= *read_index_;
-  if (serves || !resuming_.empty() || pool_.has_sends()) return Time::min();
+  if (serves || !resuming_.empty() || !outgoing_.empty() || pool_.has_sends()) return Time::min();
   Time deadline = std::min({pool_.due(), blocked_look_at_, readers_look_at_, answer_by_});
   if (!handshakes_.empty()) deadline = std::min(deadline, handshakes_.front().until);
   const bool asks = answer_by_ == kNever && !read_index_ && !readers_.empty();
@@ -324,6 +324,7 @@ Time RedisServer::deadline() const {
 void RedisServer::submit(Time now) {
   now_ = now;
   handle_timeouts();
+  start_requests();
   // The Raft node sends each answer back to the request's Endpoint. To tell the answers apart, we
   // use different Endpoints:
   // - kReadsEndpoint for all ReadIndexRequests.
@@ -458,7 +459,7 @@ void RedisServer::take_dones() {
 void RedisServer::on_done(const Client::Done& done) {
   Connection& connection = *connections_[done.operation_id >> 32];
   if (connection.bundle_sent) {
-    on_bundle_done(connection, done);
+    on_bundles_done(connection, done);
   } else {
     on_slot_done(connection, done);
   }

@@ -3,7 +3,8 @@
 // Order: The commands of a connection are executed and answered in the order in which the client
 // has sent them. If a client sends several increments at once, they share one Raft log entry,
 // together with the reads between them (net/redis/bundle.h). Later commands wait until the entry is
-// applied.
+// applied. If many clients send increments at the same moment, the server combines them into one
+// request to the node.
 //
 // Reads: Reads are linearizable, although each node answers them from its own memory. The server
 // asks the leader for a read index (ReadIndexRequest), waits until this node has applied the log up
@@ -30,6 +31,7 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -208,7 +210,7 @@ class RedisServer final : public FrontEnd {
     // the commands would then run without a transaction.
     bool relies_on_watch = false;
     // The index of this connection's session in the server's session pool. Valid only while the
-    // connection has unfinished commands.
+    // connection has unfinished TALLY.* commands.
     uint32_t session_index = 0;
     // The number of the command in `slots[0]`. Commands are numbered consecutively, and each answer
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
@@ -224,6 +226,9 @@ class RedisServer final : public FrontEnd {
     // entry. There can be many, because a client need not wait for each reply. Always empty while
     // the client has a TALLY.* command in progress.
     RedisBundle bundle;
+    // One request to the node can contain the commands of several connections. While it is in
+    // progress, these connections form a linked list, in the order of their commands.
+    Connection* next_in_request = nullptr;
     // The client's TALLY.* commands that are still in progress, oldest first. Each is sent to the
     // cluster separately, so that it can be retried separately.
     std::vector<Slot> slots;
@@ -297,12 +302,17 @@ class RedisServer final : public FrontEnd {
   // ---- Implemented in logged_commands.cpp and tally_commands.cpp
   Step refuse(Connection& connection, std::string_view text);
   std::string refusal(std::string_view name) const;
-  std::string choose_session(Connection& connection, std::string_view name);
-  bool is_near_counter_limit(const RedisBundle& bundle) const;
+  std::string admit(std::string_view name);
+  std::string shed();
+  bool is_near_counter_limit(size_t increment_count) const;
   bool may_join_bundle(const Connection& connection, const RedisCommand& command) const;
   Step bundle(Connection& connection, const RedisCommand& command, const Arguments& arguments);
   void send_bundle(Connection& connection);
-  void on_bundle_done(Connection& connection, const Client::Done& done);
+  void start_requests();
+  void start_request(std::span<const uint32_t> senders, std::string_view command);
+  void on_bundles_done(Connection& first, const Client::Done& done);
+  void fail_bundle(Connection& connection, std::string_view error);
+  void end_bundle(Connection& connection);
   Step queue(Connection& connection, const RedisCommand& command, const Arguments& arguments);
   void execute_transaction(Connection& connection);
   Step start_tally(Connection& connection, const RedisCommand& command, const Arguments& arguments);
@@ -369,6 +379,7 @@ class RedisServer final : public FrontEnd {
   std::vector<uint32_t> free_;  // the indexes of the unused elements
   uint64_t next_id_ = 1;
   size_t held_bytes_ = 0;           // the total size of the buffers of all connections
+  std::vector<uint32_t> outgoing_;  // connections whose bundles submit() must send
   std::vector<uint32_t> dirty_;     // connections that flush() must process
   std::vector<uint32_t> resuming_;  // connections that reply() must process
   Time blocked_look_at_ = kNever;   // when to check for clients that do not read their replies

@@ -242,8 +242,11 @@ RedisServer::Step RedisServer::start_tally(Connection& connection, const RedisCo
   }
   if (connection.slots.empty()) {
     const std::string_view name = arguments.size() > 1 ? arguments[1] : std::string_view();
-    const std::string error = choose_session(connection, name);
+    const std::string error = admit(name);
     if (!error.empty()) return refuse(connection, error);
+    const std::optional<uint32_t> session_index = pool_.choose();
+    if (!session_index) return refuse(connection, shed());
+    connection.session_index = *session_index;
   } else if (under_way_ >= config_.limits.waiting_count_max ||
              !pool_.has_room(connection.session_index)) {
     return Step::kWait;

@@ -77,7 +77,6 @@ bool Loop::turn(Time deadline) {
       epoll_pwait2(epoll_, events_.data(), static_cast<int>(events_.size()), wait, nullptr);
   CHECK(count >= 0 || errno == EINTR, "{}", errno_text("epoll_pwait2"));
   ready_count_ = static_cast<size_t>(std::max(count, 0));
-  woke_at_ = monotonic_now();
   for (size_t i = 0; i < ready_count_; ++i) {
     auto* watcher = static_cast<Watcher*>(events_[i].data.ptr);
     if (watcher != nullptr) watcher->on_ready(events_[i].events);

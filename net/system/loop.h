@@ -59,9 +59,6 @@ class Loop final : private Watcher {
   bool turn(Time deadline);
   // Returns true if events are waiting for the next turn(). Does not handle them.
   bool has_ready() const;
-  // Returns the time at which turn() last stopped waiting. Watchers can use it as the current time,
-  // which is faster than reading the clock for every event.
-  Time woke_at() const { return woke_at_; }
 
   // Adds `inner` to this loop, so that this loop handles the events of both. `inner` must outlive
   // this loop.
@@ -74,7 +71,6 @@ class Loop final : private Watcher {
   int epoll_ = -1;
   std::vector<epoll_event> events_;  // buffer for the events that epoll reports
   size_t ready_count_ = 0;           // how many elements of events_ are valid; 0 outside of turn()
-  Time woke_at_;
 };
 
 }  // namespace tally

@@ -4,8 +4,6 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -37,15 +35,6 @@ constexpr uint64_t kKeyBytesMax = uint64_t{32} << 30;
 constexpr char kHandshakeByte = 0x16;
 // The TLS alert codes that mean "your certificate is rejected or missing" (RFC 8446, section 6.2).
 constexpr std::array kCertificateAlerts = {42, 43, 44, 45, 46, 48, 49, 116};
-
-// These two functions work like recv() and send(), but call the kernel directly. The C library's
-// versions spend extra time on supporting pthread_cancel(), which Tally never uses.
-ssize_t receive_bytes(int fd, char* bytes, size_t size) {
-  return syscall(SYS_recvfrom, fd, bytes, size, 0, nullptr, nullptr);
-}
-ssize_t send_bytes(int fd, const char* bytes, size_t size) {
-  return syscall(SYS_sendto, fd, bytes, size, MSG_NOSIGNAL, nullptr, 0);
-}
 
 }  // namespace
 
@@ -212,7 +201,7 @@ class Stream::Tls {
   bool send_output(int fd) {
     while (output_begin_ < output_.size()) {
       const ssize_t sent =
-          send_bytes(fd, output_.data() + output_begin_, output_.size() - output_begin_);
+          ::send(fd, output_.data() + output_begin_, output_.size() - output_begin_, MSG_NOSIGNAL);
       if (sent < 0 && errno == EINTR) continue;
       if (sent < 0) return false;
       output_begin_ += static_cast<size_t>(sent);
@@ -262,7 +251,7 @@ ssize_t Stream::receive(int fd, size_t bytes_max, std::string_view& bytes) {
     errno = EAGAIN;
     return -1;
   }
-  const ssize_t received = receive_bytes(fd, room.data(), std::min(bytes_max, room.size()));
+  const ssize_t received = recv(fd, room.data(), std::min(bytes_max, room.size()), 0);
   if (received <= 0) return received;
   bytes = {room.data(), static_cast<size_t>(received)};
   if (credentials_ != nullptr) return receive_first(fd, bytes);
@@ -287,7 +276,7 @@ ssize_t Stream::receive_first(int fd, std::string_view& bytes) {
 
 ssize_t Stream::send(int fd, std::string_view bytes) {
   if (tls_ != nullptr) return tls_->send(fd, bytes);
-  return send_bytes(fd, bytes.data(), bytes.size());
+  return ::send(fd, bytes.data(), bytes.size(), MSG_NOSIGNAL);
 }
 
 void Stream::end(int fd) {

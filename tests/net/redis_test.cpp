@@ -1,5 +1,6 @@
 // Tests RedisServer, the part of a node that serves Redis clients. The clients are connected
 // through socket pairs. The rest of the node is faked by the test.
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <poll.h>
 #include <sys/socket.h>
@@ -138,6 +139,12 @@ class RedisTest : public testing::Test, protected RedisOwner {
   static bool is_closed(int fd) {
     char byte = 0;
     return recv(fd, &byte, 1, MSG_PEEK) == 0;
+  }
+  // Connects `count` new clients, each of which sends `bytes`. Returns their sockets.
+  std::vector<int> crowd_says(size_t count, std::string_view bytes) {
+    std::vector<int> crowd;
+    for (size_t i = 0; i < count; ++i) say(crowd.emplace_back(connect()), bytes);
+    return crowd;
   }
   // Sends one command and returns the complete answer.
   std::string ask(const std::string& line) {
@@ -405,6 +412,64 @@ TEST_F(RedisTest, AnUnknownOutcomeIsThatOfAllCommandsSentTogether) {
   EXPECT_EQ(replies.substr(0, 9), "-UNKNOWN ");
   EXPECT_NE(replies.find("\r\n-CLUSTERDOWN NOT_APPLIED "), std::string::npos);
   EXPECT_EQ(server_->counts().unknown, 2u);
+}
+
+TEST_F(RedisTest, ManyClientsShareOneRequestAndEachGetsItsOwnReplies) {
+  ask("INCRBY full 9223372036854775807");
+  const int overflows = crowd_says(1, "INCR full\r\n").front();
+  const int leaves = crowd_says(1, "INCRBY gone 1000\r\nGET gone\r\n").front();
+  const int transacts = crowd_says(1, "MULTI\r\nPING\r\nINCRBY t 7\r\nEXEC\r\n").front();
+  std::vector<int> others;
+  for (int i = 1; i <= 30; ++i) {
+    say(others.emplace_back(connect()), fmt::format("INCRBY c{0} {0}\r\nDECR c{0}\r\n", i));
+  }
+  step();
+  ASSERT_EQ(requests_.size(), 1u);
+  close(leaves);
+  std::erase(fds_, leaves);
+  serve();
+  EXPECT_EQ(heard(overflows), "-ERR increment or decrement would overflow\r\n");
+  EXPECT_EQ(heard(transacts), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+PONG\r\n:7\r\n");
+  for (size_t i = 0; i < others.size(); ++i) {
+    EXPECT_EQ(heard(others[i]), fmt::format(":{}\r\n:{}\r\n", i + 1, i));
+  }
+  EXPECT_EQ(counters_in(state_).value("gone"), 1000);
+}
+
+TEST_F(RedisTest, AllClientsOfASharedRequestLearnThatItsOutcomeIsUnknown) {
+  ask("INCR a");
+  const std::vector<int> crowd = crowd_says(30, "INCR a\r\n");
+  step();
+  ASSERT_EQ(requests_.size(), 1u);
+  skipped_ += config_.limits.request_timeout + seconds(1);
+  step();
+  for (const int fd : crowd) EXPECT_EQ(heard(fd).substr(0, 9), "-UNKNOWN ");
+  EXPECT_EQ(server_->counts().unknown, 30u);
+  // The client that came first must now be alone in its request.
+  requests_.clear();
+  say(crowd.front(), "INCR b\r\n");
+  serve();
+  EXPECT_EQ(heard(crowd.front()), ":1\r\n");
+  EXPECT_EQ(heard(crowd.back()), "");
+}
+
+TEST_F(RedisTest, ASharedRequestHasALimitedSize) {
+  ask("INCR a");
+  const std::string name(250, 'x');
+  crowd_says(100, "INCR " + name + "\r\n");
+  step();
+  EXPECT_EQ(requests_.size(), 2u);
+  serve();
+  EXPECT_EQ(counters_in(state_).value(name), 100);
+}
+
+TEST_F(RedisTest, ClientsShareNoRequestNearTheLimitOnCounters) {
+  config_.limits.record_count_max = 20;
+  start();
+  ask("INCR a");
+  crowd_says(30, "INCR a\r\n");
+  step();
+  EXPECT_EQ(requests_.size(), 30u);
 }
 
 TEST_F(RedisTest, ManyCountersAreReadAtOnce) {
@@ -766,11 +831,7 @@ TEST_F(RedisTest, TooManyAtOnceAreShed) {
   config_.limits.waiting_count_max = 100;
   start();
   ask("INCR a");
-  std::vector<int> busy;
-  for (int i = 0; i < 150; ++i) {
-    busy.push_back(connect());
-    say(busy.back(), "INCR a\r\n");
-  }
+  const std::vector<int> busy = crowd_says(150, "INCR a\r\n");
   step();
   int shed = 0;
   for (const int fd : busy) {
