@@ -187,7 +187,7 @@ Time RecordsServer::deadline() const {
   return queries_.empty() && !sessions_.has_sends() ? sessions_.due() : Time::min();
 }
 
-void RecordsServer::submit(Time now) {
+size_t RecordsServer::submit(Time now) {
   sessions_.wake(now);
   sessions_.take_sends([&](uint32_t session, ClientRequest&& request) {
     ask_({Endpoint(kFirstEndpoint.value() + 1 + session), endpoint_of(node_), std::move(request)});
@@ -196,6 +196,7 @@ void RecordsServer::submit(Time now) {
     ask_({kFirstEndpoint, endpoint_of(node_), std::move(query)});
   }
   queries_.clear();
+  return 0;
 }
 
 // Only stores the node's answer, because the node is still in the middle of its own work when it

@@ -42,7 +42,7 @@ class RecordsServer final : public FrontEnd {
   std::string start(const std::string& address) { return http_.start(address); }
 
   Time deadline() const override;
-  void submit(Time now) override;
+  size_t submit(Time now) override;
   // Call this with each response from the Raft node. The response is only queued here, and reply()
   // handles it later.
   void on_response(Endpoint to, ClientResponse&& response);

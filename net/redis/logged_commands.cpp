@@ -182,12 +182,13 @@ void RedisServer::send_bundle(Connection& connection) {
 }
 
 // Turns the commands that clients have just sent into requests for the Raft node. If there are many
-// clients, several of them share one request.
-void RedisServer::start_requests() {
+// clients, several of them share one request. Returns how many requests this has saved.
+size_t RedisServer::start_requests() {
   // If a request would create too many counters, all its commands fail. One client must not make
   // the commands of other clients fail. So near the limit, send each client's commands separately.
   const bool combines = outgoing_.size() >= kCombinedClientsMin &&
                         !is_near_counter_limit(under_way_ + kCombinedIncrementsMax);
+  size_t saved_count = 0;
   std::span<const uint32_t> rest = outgoing_;
   while (!rest.empty()) {
     std::string command;
@@ -200,8 +201,10 @@ void RedisServer::start_requests() {
              command.size() + connections_[rest[count]]->bundle.command().size() <= kBundleBytes);
     start_request(rest.first(count), command);
     rest = rest.subspan(count);
+    saved_count += count - 1;
   }
   outgoing_.clear();
+  return saved_count;
 }
 
 // Sends `command` to the Raft node as one request. `senders` lists the connections whose increments

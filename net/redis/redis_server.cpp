@@ -321,10 +321,10 @@ Time RedisServer::deadline() const {
   return deadline;
 }
 
-void RedisServer::submit(Time now) {
+size_t RedisServer::submit(Time now) {
   now_ = now;
   handle_timeouts();
-  start_requests();
+  const size_t saved_count = start_requests();
   // The Raft node sends each answer back to the request's Endpoint. To tell the answers apart, we
   // use different Endpoints:
   // - kReadsEndpoint for all ReadIndexRequests.
@@ -333,9 +333,14 @@ void RedisServer::submit(Time now) {
     owner_.on_redis_request({Endpoint(kReadsEndpoint.value() + 1 + session_index),
                              endpoint_of(config_.node), std::move(request)});
   });
+  ask_for_read_index();
+  return saved_count;
+}
+
+void RedisServer::ask_for_read_index() {
   const bool asked = answer_by_ != kNever;
-  if (asked || read_index_ || readers_.empty() || now < ask_again_at_) return;
-  answer_by_ = now + kAnswerMax;
+  if (asked || read_index_ || readers_.empty() || now_ < ask_again_at_) return;
+  answer_by_ = now_ + kAnswerMax;
   asking_.swap(readers_);
   owner_.on_redis_request(
       {kReadsEndpoint, endpoint_of(config_.node),

@@ -143,7 +143,7 @@ class RedisServer final : public FrontEnd {
   void adopt(int fd);
 
   Time deadline() const override;
-  void submit(Time now) override;
+  size_t submit(Time now) override;
   // The node calls this function to answer a request from this server. The function only stores the
   // answer. reply() later passes it on to the Redis client.
   void on_response(Endpoint to, ClientResponse&& response);
@@ -275,6 +275,7 @@ class RedisServer final : public FrontEnd {
   void execute_all(Connection& connection, std::string_view bytes, Allowance allowance);
   void wait_for_index(Connection& connection, size_t bytes);
   void handle_timeouts();
+  void ask_for_read_index();
   void ask_again(Time at);
   void serve_readers(std::vector<uint32_t>& readers, bool failed);
   void resume_some();
@@ -308,7 +309,7 @@ class RedisServer final : public FrontEnd {
   bool may_join_bundle(const Connection& connection, const RedisCommand& command) const;
   Step bundle(Connection& connection, const RedisCommand& command, const Arguments& arguments);
   void send_bundle(Connection& connection);
-  void start_requests();
+  size_t start_requests();
   void start_request(std::span<const uint32_t> senders, std::string_view command);
   void on_bundles_done(Connection& first, const Client::Done& done);
   void fail_bundle(Connection& connection, std::string_view error);

@@ -410,9 +410,13 @@ Time HostedGroup::front_end_deadline() const {
 // Passes all received messages to the node, and lets it execute one step. Returns an empty string,
 // or an error message if the node must stop.
 std::string HostedGroup::step(Time at) {
-  for (FrontEnd* front_end : front_ends_) front_end->submit(at);
-  if (batching_.keeps() && batching_.is_over(at, kept_.size())) {
-    batching_.release(kept_.size());
+  size_t saved_count = 0;
+  for (FrontEnd* front_end : front_ends_) saved_count += front_end->submit(at);
+  // If ten clients share one request, count it as ten. Otherwise, the leader would keep waiting for
+  // clients that have already sent their increments.
+  const size_t kept_count = kept_.size() + saved_count;
+  if (batching_.keeps() && batching_.is_over(at, kept_count)) {
+    batching_.release(kept_count);
     for (Envelope& envelope : kept_) node_->receive(std::move(envelope));
     kept_.clear();
   }

@@ -27,8 +27,9 @@ class FrontEnd {
   // must wake up and run the node again, for example because a client's request times out.
   virtual Time deadline() const = 0;
   // Passes the waiting client requests to the node, and checks for timeouts. `now` is the current
-  // time.
-  virtual void submit(Time now) = 0;
+  // time. A front end may combine the requests of several clients into one. Returns how many
+  // requests it has saved in this way.
+  virtual size_t submit(Time now) = 0;
   // Sends the node's new answers to the clients. Returns the number of connections that had
   // something to send.
   virtual size_t reply(Time now) = 0;

@@ -457,7 +457,8 @@ TEST_F(RedisTest, ASharedRequestHasALimitedSize) {
   ask("INCR a");
   const std::string name(250, 'x');
   crowd_says(100, "INCR " + name + "\r\n");
-  step();
+  loop_.turn(Time::min());
+  EXPECT_EQ(server_->submit(monotonic_now()), 98u) << "the number of saved requests";
   EXPECT_EQ(requests_.size(), 2u);
   serve();
   EXPECT_EQ(counters_in(state_).value(name), 100);
