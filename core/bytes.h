@@ -22,15 +22,16 @@ namespace tally {
 class Bytes {
  public:
   Bytes() = default;
+  // Copies `content`. Use this constructor for long-lived data, such as a log entry. For
+  // short-lived data, use passing().
   explicit Bytes(std::string_view content) {
     if (content.empty()) return;
     size_ = static_cast<uint32_t>(content.size());
     char* memory = size_ > kSmall ? make_block(size_) : take_shared(log_block(), kSharedBytes);
     std::memcpy(memory, content.data(), size_);
   }
-  // Returns a copy of `content`. There are two ways to make such a copy:
-  // - Bytes::passing(content) is for short-lived data, such as the name in a request.
-  // - Bytes(content) is for long-lived data, such as a log entry.
+  // Returns a copy of short-lived data, such as the name in a request. The copy is stored apart
+  // from long-lived data, so that its memory can be freed sooner.
   static Bytes passing(std::string_view content) {
     Bytes bytes;
     if (content.empty()) return bytes;

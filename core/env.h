@@ -104,10 +104,11 @@ class Disk {
   // read.
   virtual DiskStatus read(std::string_view file, uint64_t offset, size_t length,
                           std::string& out) = 0;
-  // Gives this process exclusive use of the directory until this object is destroyed. Returns false
-  // if the directory is in use, or on an error.
-  // Also syncs the directory and its files, so that everything we read from them will survive a
-  // power failure. The previous process may have died before it synced its last writes.
+  // Takes over the directory from the previous process:
+  // - Locks it for this process until this object is destroyed.
+  // - Syncs it and its files, because that process may have left writes that would not survive a
+  //   power failure.
+  // Returns false if the directory is in use, or on an error.
   virtual bool lock() = 0;
 
   // ---- Asynchronous functions. They report to DiskClient::on_disk_done().

@@ -26,14 +26,16 @@ class MapCapture {
   MapCapture(const MapCapture&) = delete;
   MapCapture& operator=(const MapCapture&) = delete;
 
-  // The owner of the map must call this before it changes, adds or removes an element, so that the
-  // old value is saved. Pass the current value, or null if the element does not exist.
+  // Saves the current value of a map element. Call this before you change, add or remove the
+  // element. If the element does not exist yet, pass null as `value`.
   void keep(KeyView key, const Value* value) {
     is_next_known_ = false;
-    // This element is about to change, so we normally save a copy for read() to return later. Skip
-    // that if read() has already returned the element, or if we already have a copy.
+    // If the iteration has already passed this key, nobody needs its old value, so do not save it.
     const bool was_read = last_ && key <= KeyView(*last_);
-    if (was_read || before_.find(key) != before_.end()) return;
+    if (was_read) return;
+    // Save the old value only on the element's first change, because the snapshot needs the
+    // original value.
+    if (before_.find(key) != before_.end()) return;
     before_.emplace(key, value == nullptr ? std::nullopt : std::optional<Value>(*value));
   }
 
@@ -54,9 +56,10 @@ class MapCapture {
     }
     if (has_next && KeyView(next_->first) == KeyView(copy->first)) ++next_;
     last_ = Key(KeyView(copy->first));
-    // Report the value that this element had when the MapCapture was created. If the element was
-    // added later, it has no such value (nullopt), and we skip it.
-    if (copy->second) use(KeyView(copy->first), *copy->second);
+    // The value that this key had when the snapshot began, or nullopt if the key was added later.
+    const std::optional<Value>& old_value = copy->second;
+    // Skip a key that has no old value, because it does not belong in the snapshot.
+    if (old_value) use(KeyView(copy->first), *old_value);
     before_.erase(copy);
     return true;
   }

@@ -78,12 +78,12 @@ class PackedReader {
       const auto byte = static_cast<uint8_t>(rest_[i]);
       value |= uint64_t{byte & 0x7Fu} << (7 * i);
       if ((byte & 0x80) != 0) continue;
-      // Reject two kinds of bad encoding:
-      // - Padding: the number has several bytes, and the last one is 0.
-      // - Overflow: the tenth byte is greater than 1. The first nine bytes carry 9 * 7 = 63 bits,
-      //   so only one of the 64 bits is left.
-      const bool valid = (byte != 0 || i == 0) && (i + 1 < kPackedNumberBytesMax || byte == 1);
-      if (!valid) break;
+      // Reject a number that is padded with a needless zero byte, because each number must have
+      // exactly one valid encoding.
+      if (byte == 0 && i > 0) break;
+      // Reject a number that overflows 64 bits. The first nine bytes hold 7 bits each, or 63 in
+      // total, so the tenth byte may hold only one bit.
+      if (i + 1 == kPackedNumberBytesMax && byte > 1) break;
       rest_.remove_prefix(i + 1);
       return value;
     }

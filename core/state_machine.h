@@ -53,13 +53,12 @@ class StateMachine {
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state
   // machine that does not override this function has no such limit.
   virtual uint64_t record_count() const { return 0; }
-  // Returns how many records `command` would add. The node refuses the command if that is more than
-  // it has room for (`enough`).
-  // If the command certainly fits, you may skip counting and return an upper bound that also fits.
-  // For example, if there is room for 100 records and the command can add at most 10, return 10.
+  // Returns how many records `command` would add. If the result exceeds `room`, the node refuses
+  // the command.
+  // To save time, you may overestimate, as long as the result does not exceed `room`.
   // REQUIRES: `command` is valid (see command_error()).
-  virtual uint64_t added_record_count(std::string_view command, uint64_t enough) const {
-    static_cast<void>(command), static_cast<void>(enough);
+  virtual uint64_t added_record_count(std::string_view command, uint64_t room) const {
+    static_cast<void>(command), static_cast<void>(room);
     return 0;
   }
 

@@ -19,8 +19,8 @@ namespace tally {
 
 // The version of the log's format. This program refuses a log with any other version.
 inline constexpr uint64_t kLogFormatVersion = 10;
-// No valid segment file is smaller than this, not even after a crash. A segment gets its final name
-// only once its full size is durable. So recovery treats a smaller file as damaged.
+// Recovery treats a segment file smaller than this as damaged. A crash cannot be the cause, because
+// each segment is grown to full size and synced before it is renamed into place.
 inline constexpr uint64_t kSegmentBytesMin = 1024;
 inline constexpr size_t kSegmentRecordBytes = record_bytes(112);
 inline constexpr size_t kBatchRecordBytes = record_bytes(48);
@@ -63,8 +63,8 @@ struct BatchHeader {
   // A faulty disk can write data to the wrong place. To detect this, each header stores its own
   // position in the log. Recovery rejects a header that it finds anywhere else.
   LogPosition own;
-  // A client could send a command that looks like a header, to fool recovery. So every real header
-  // contains the id of the data directory, which clients do not know.
+  // Clients' commands are stored in the log, so a client could embed a fake header in one. Recovery
+  // recognises real headers by this id of the data directory, which clients do not know.
   uint64_t directory_id = 0;
   // Everything before this position was already synced when this header was written. If recovery
   // finds bad data there, the cause must be disk corruption, and not an interrupted write.

@@ -78,8 +78,10 @@ class LogRecovery {
     // a crash has interrupted cannot produce such records, so the file must have been damaged.
     kWrong,
   };
-  // What one header in the log claims: "everything before the position `proven` has been synced".
+  // Each write to the log begins with a header that says how far the log was already synced. This
+  // struct holds that statement, so that recovery can check it.
   struct Claim {
+    // According to the header, everything in the log before this position has been synced.
     LogPosition proven;
     // Where the header was found. Used only in error messages.
     std::string file;
@@ -145,9 +147,8 @@ class LogRecovery {
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
   size_t first_ = 0;
-  // Whether recovery has started reading log entries. If so, an error report can say where the
-  // damage starts. For example, if the last entry read (`last_`) is 7, the damage starts at entry
-  // 8.
+  // True once recovery has started reading log entries. Damage that is found from then on begins
+  // right after the last entry read (`last_`), so the error report can use that index.
   bool replaying_ = false;
   // The positions at which the disk has reported a read error.
   std::vector<LogPosition> unreadable_;
@@ -200,9 +201,11 @@ Recovered LogRecovery::run(LogTail& tail) {
 
 // ---- Handling a damaged log ----
 
-// Keeps track of the newest term and vote and the highest batch number. Call this for each header
-// that may be the newest. For a segment header, `batch` is 0.
+// Remembers the term and vote from the log header at position `at`, unless a later header was
+// already seen. Call this for every header that could be the last valid one.
 void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
+  // Each write to the log (a batch) has a number. Remember the highest one. The header at the start
+  // of a file has no such number, so its `batch` is 0.
   newest_batch_ = std::max(newest_batch_, batch);
   if (at < newest_) return;
   newest_ = at;
@@ -600,8 +603,8 @@ void LogRecovery::apply_batch() {
   }
   if (batch_entries_.empty()) return;
   const LogIndex first = batch_entries_.front().index;
-  // In Raft, a new entry replaces the old entry at its index and all later ones. So if the first
-  // new entry has a lower index than every entry recovered so far, discard all of those entries.
+  // The write that we are replaying starts at index `first`. As always in Raft, it replaces all
+  // existing entries from that index onwards, so discard those.
   if (first <= result_.base.index) {
     // The entry before `first` was compacted, so its term is unknown. Use 0 for now.
     // join_snapshot() corrects it later.
@@ -653,9 +656,10 @@ void LogRecovery::cut(const SegmentFile& file, uint64_t offset, uint64_t bytes) 
                   file.name, offset, last_.index.value());
 }
 
-// Examines the bytes after the last valid batch, and returns false if they show that the log is
-// damaged. Also records in `tail` where the log ends.
+// Checks the bytes after the last complete write to the log. Returns false if they show that the
+// log is damaged.
 bool LogRecovery::judge_rest(LogTail& tail) {
+  // Tell the caller where the log ends, so that the node can continue writing there.
   tail.end = end_;
   tail.last = last_;
   tail.last_number = files_.empty() ? 0 : files_.back().number;
@@ -700,14 +704,14 @@ Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_byt
 
 namespace {
 
-// Returns the state for a new, empty log that replaces the damaged log `tail`. The old files are
-// only marked for later removal.
+// Describes a new, empty log that will replace a damaged one. `tail` describes the damaged log.
 LogTail begin_anew(LogTail&& tail) {
   LogTail fresh;
   fresh.repair_owed = true;
   fresh.last_number = tail.last_number + (tail.has_spare ? 1 : 0);
   fresh.last_batch = tail.last_batch;
   fresh.obsolete = std::move(tail.obsolete);
+  // List the damaged log's files as obsolete. They are deleted later, when the repair is complete.
   for (uint64_t number = tail.first_number; number <= fresh.last_number; ++number) {
     fresh.obsolete.push_back(number);
   }

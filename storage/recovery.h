@@ -76,11 +76,11 @@ struct LogTail {
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 
-// Ensures that the recovered log continues from the snapshot in `result`. Drops log entries if
-// necessary, and reports kDamaged if entries are missing in between.
+// Call this after loading the snapshot and the log into `result`.
+// - If the log conflicts with the snapshot, or is older, its entries are dropped.
+// - If entries are missing between the snapshot's end and the log's start, the outcome is kDamaged.
 //
-// `damage` describes the damaged snapshot files that recovery has skipped. It is empty if there
-// were none.
+// `damage` tells the user which snapshot files were skipped as damaged ("" if none).
 void join_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
                    Recovered& result);
 

@@ -110,9 +110,8 @@ void SegmentFiles::maybe_remove() {
     const bool free = begun_.size() >= 2 && begun_[1].last_before <= released_ &&
                       begun_[1].number <= open_number_;
     if (!free) return;
-    // Remove the oldest log file on disk. It is one of these:
-    // - a normal file whose entries we no longer need.
-    // - a file that the log ignores, because a crash left it without a valid header.
+    // Remove the oldest log file, because we no longer need any entry in it. (It may have no
+    // entries at all, if a crash left it without a valid header.)
     removing_ = Removing::kOldest;
   }
   disk_.remove(removing_name(), kRemove);

@@ -38,9 +38,8 @@ class SegmentFiles {
   // Opens the next segment file for writing. Returns false if the file is still being prepared in
   // the background. In that case, try again after on_disk_done() reports that the file is ready.
   bool open_next(const LogPosition& log_end);
-  // The next log file (the spare) is prepared in advance, in small steps. This function takes the
-  // next step. Call it right after each sync of the log, because a step just before a sync would
-  // slow that sync down.
+  // Does a little of the work of creating the next log file (the spare) in advance. Call this right
+  // after each sync of the log, when the extra disk work is least likely to delay a sync.
   void prepare_spare(const LogPosition& log_end);
 
   // ---- Removing segments

@@ -21,8 +21,8 @@ constexpr size_t kEndBytes = record_bytes(0);
 // A new snapshot file is synced each time it has grown by this many bytes. Otherwise, a lot of
 // unsynced data could pile up and delay the syncs of the log, which uses the same disk.
 constexpr uint64_t kSyncBytes = uint64_t{1} << 20;
-// Every disk call is tagged with a number, its token. When a call completes, we must know whether
-// it came from read_piece(). So those calls, and no others, use tokens from this value upwards.
+// Each disk call has a numeric id (a token). Only read_piece() uses ids from this value upwards, so
+// that we can recognise its calls when they complete.
 constexpr DiskToken kFirstRead = DiskToken{1} << 62;
 
 void append_header(const Identity& identity, const EntryMark& last, std::string& out) {

@@ -59,10 +59,10 @@ class SnapshotStore {
  public:
   explicit SnapshotStore(Disk& disk) : disk_(disk) {}
 
-  // Reads the newest undamaged snapshot into `result`, blocking until it is done. Returns a
-  // description of the damaged snapshots that it skipped, or "" if there were none.
+  // Loads the newest undamaged snapshot into `result`. This call blocks. Returns a message that
+  // lists the damaged snapshots that were skipped, or "" if there were none.
   //
-  // A snapshot in another format version ends the recovery with the outcome kRefused.
+  // If a snapshot has an unsupported format version, stops and sets result.outcome to kRefused.
   std::string recover(const Identity& expected, Recovered& result);
   // Call this once, after recover() and before the functions below. `identity` names the node that
   // owns the directory. `client` is notified whenever a write or a read has finished.
@@ -80,8 +80,8 @@ class SnapshotStore {
   // shows who made the call. The SnapshotStore uses the tokens from kFirstToken upwards.
   static constexpr DiskToken kFirstToken = 1 << 8;
   void on_disk_done(DiskToken token, DiskStatus status);
-  // Returns true if `token` belongs to one of this store's disk syncs, even a sync for an abandoned
-  // snapshot.
+  // Returns true if the disk call with the id `token` is a sync for a snapshot. This includes
+  // snapshots that were cancelled while the sync was running.
   static bool is_sync(DiskToken token);
 
  private:

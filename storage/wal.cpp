@@ -151,9 +151,8 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
 // Returns the snapshot's last entry if this write replaces the whole log with a snapshot. Returns
 // nullopt for an ordinary write.
 std::optional<EntryMark> Wal::reset_of(const StorageWrite& write) {
-  // The log is replaced by a snapshot in two cases:
-  // - write.reset: the leader has just sent us the snapshot.
-  // - reset_owed_: at startup, the log turned out to be behind the snapshot or to conflict with it.
+  // Discard the log if the leader has just sent us a snapshot (write.reset), or if we found at
+  // startup that the log does not match our own snapshot (reset_owed_).
   const std::optional<EntryMark> reset = write.reset ? write.reset : reset_owed_;
   reset_owed_.reset();
   return reset;
@@ -274,8 +273,8 @@ void Wal::on_segment_done(DiskToken token, DiskStatus status) {
       return;
     case SegmentFiles::Result::kRemoved: return maybe_remove_segment();
     case SegmentFiles::Result::kFailed:
-      // Stop all writing to the log. Do this even if the failed call was only preparing the next
-      // segment file, because the current segment is on the same failing disk.
+      // Creating or deleting a log file has failed. Stop writing the log altogether, because the
+      // current log file is on the same failing disk.
       stop(fmt::format("{} failed: {}", segments_.describe(token), to_string(status)));
   }
 }

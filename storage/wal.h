@@ -37,8 +37,8 @@
 
 namespace tally {
 
-// Returns how many bytes are reserved at the end of each segment file, so that elections still work
-// when the disk is full.
+// Returns how many bytes at the end of each log file are reserved for elections. A node must be
+// able to save its term and vote even when the disk is full.
 constexpr uint64_t segment_reserve_bytes(uint64_t segment_bytes) {
   constexpr uint64_t kMost = uint64_t{64} << 10;  // enough for some hundred hard states
   return segment_bytes / 4 < kMost ? segment_bytes / 4 : kMost;

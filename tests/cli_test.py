@@ -190,8 +190,8 @@ class CliTest(unittest.TestCase):
         self.expect_usage(Ran("sweep", "--seeds", "1..2", *both), "heartbeat_ms")
 
     def test_options_that_fit_some_seeds_only(self):
-        # The heartbeat setting below is invalid for some seeds, because each seed picks a random
-        # election timeout. tallysim must report these seeds, not silently skip them.
+        # Each seed picks a random election timeout, and some timeouts are too short for a heartbeat
+        # interval of 60 ms. tallysim must report those seeds, not silently skip them.
         for first in range(1, 40):
             ran = Ran("sweep", "--seeds", f"{first}..{first + 5}", "--json", "--set",
                       "raft.heartbeat_ms=60", *SMALL)

@@ -151,10 +151,10 @@ class Page(DebuggerTest):
         self.wait_for("faults.length === 1 && earlier !== null")
         self.assertRegex(self.browser.evaluate("faults[0].text"), r"crash n2 for \d+ ms")
         self.assertAlmostEqual(self.browser.evaluate("faults[0].begin"), 400000, delta=10000)
-        # The runs with and without the crash must be identical until the crash begins. So their
-        # first difference (`earlier.at`) must not come sooner.
-        self.assertGreaterEqual(self.browser.evaluate("earlier.at"),
-                                self.browser.evaluate("faults[0].begin"))
+        first_difference = self.browser.evaluate("earlier.at")
+        crash_begin = self.browser.evaluate("faults[0].begin")
+        # Adding a crash to a simulation must not change anything that happens before the crash.
+        self.assertGreaterEqual(first_difference, crash_begin)
 
         # The browser's own button undoes the change.
         self.browser.call("POST", "/back", {})

@@ -510,10 +510,11 @@ class Page(unittest.TestCase):
         marks = "[...document.querySelectorAll('#logs tr:last-child i')].map((mark) => mark.title)"
         self.assertRegex(" ".join(self.browser.evaluate(marks)), r"^n\d: written$")
 
-        # Go to the end of the run and expand the log table, to check that three nodes have applied
-        # the entry by then.
+        # Jump to the end of the run, when the entry should have been applied everywhere.
         self.browser.evaluate("goTo(run.lines.at(-1)[0])")
+        # At first, the log table shows only its header and the 20 newest entries.
         self.assertEqual(self.browser.evaluate("document.querySelectorAll('#logs tr').length"), 21)
+        # Click "Show earlier entries" until the table shows the whole log.
         while self.browser.evaluate("!byId('earlier').hidden"):
             self.browser.click("#earlier")
         marks = self.browser.evaluate(

@@ -55,9 +55,8 @@ std::vector<std::string> protect_negative_numbers(const CLI::App& app,
     if (takes_value && i + 1 < words.size()) front.push_back(words[++i]);
   }
   if (back.empty()) return words;
-  // A negative number such as -5 looks like a flag to the argument parser, unless it comes after
-  // "--". So add "--", and then the first negative number and all later arguments, which are in
-  // `back`.
+  // Put "--" before the first negative number. Otherwise, the argument parser would mistake -5 for
+  // a flag. `back` holds that number and the positional arguments after it.
   front.emplace_back("--");
   front.insert(front.end(), back.begin(), back.end());
   return front;

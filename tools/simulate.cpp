@@ -208,9 +208,8 @@ std::vector<std::string> run_arguments(const RunOptions& run, bool seed_given) {
   return arguments;
 }
 
-// Parses the command line, runs the subcommand, and returns the exit code. `counts` is true if the
-// simulated state machine is Tally's counter service.
-int run_program(int argc, char** argv, bool counts) {
+// Parses the command line, runs the subcommand, and returns the exit code.
+int run_program(int argc, char** argv, bool simulates_counters) {
   CLI::App app(
       program_name() +
           ": runs nodes in a simulated world, breaks them on purpose, and replays what went "
@@ -390,7 +389,8 @@ int run_program(int argc, char** argv, bool counts) {
       ->type_name("FILE...");
 
   CheckFlags check;
-  const CLI::App* check_app = counts ? &add_check_command(app, check) : nullptr;
+  // Offer the `check` subcommand only if the simulated state machine is Tally's counter service.
+  const CLI::App* check_app = simulates_counters ? &add_check_command(app, check) : nullptr;
 
   if (const auto exit = parse_command_line(app, argc, argv, kExitUsage)) return *exit;
   if (sweep_app.parsed()) return sweep_command(sweep_flags, sweep_options);
@@ -446,7 +446,7 @@ int run_program(int argc, char** argv, bool counts) {
 }
 
 // Runs the program, flushes stdout, and returns the exit code. If the output could not be written,
-// the exit code reports a failure.
+// the exit code reports a failure. `counts` is true if the program simulates Tally's counters.
 int run_and_flush(int argc, char** argv, bool counts) {
   int code = kExitEnvironment;
   bool written = true;

@@ -109,10 +109,10 @@ bool is_expired_own_key(std::string_view key) {
   if (!key.starts_with(kOwnKeyPrefix)) return false;
   key.remove_prefix(kOwnKeyPrefix.size());
   const auto generated_at = parse_time(fmt::format("{}s", key.substr(0, key.find('-'))));
-  // Treat the key as expired after 90% of its lifetime, because the leader's clock may run slightly
-  // faster than ours.
-  return generated_at &&
-         std::chrono::seconds(seconds_since_1970()) - *generated_at > kOwnKeyLifetime * 9 / 10;
+  // Leave a 10% safety margin. If the leader's clock runs faster than ours, the cluster forgets the
+  // idempotency key earlier than we expect.
+  constexpr Duration kSafeLifetime = kOwnKeyLifetime * 9 / 10;
+  return generated_at && std::chrono::seconds(seconds_since_1970()) - *generated_at > kSafeLifetime;
 }
 
 // Returns the tallyctl command with which the user can find out whether the increment was applied.
@@ -146,7 +146,8 @@ void warn_of_age(const Client::Done& done, NodeId node) {
 }
 
 // Prints the result of `tallyctl inc` or `tallyctl get`, and returns the exit code. For `get`, pass
-// null as `inc`. `refused` is true if most nodes have refused this client and none has accepted it.
+// null as `inc`. `refused` is true if the cluster denied this client access: a majority of the
+// nodes refused its connection, and no node accepted it.
 int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
          const IncFlags* inc, bool refused) {
   const Reason reason = client.reason_of(done);
@@ -343,9 +344,11 @@ int operate(const ClusterFlags& flags, const Cluster& cluster, Client::Operation
     const std::string error = client.peers_error(flags.has_peers);
     if (!error.empty()) return usage_error(error);
     loop.turn(client.due());
-    // If we cannot find the leader, our list of nodes may be outdated, so refresh it. Do this only
-    // once, or a faulty node could keep us busy with made-up members.
+    // If we cannot find the leader, our list of nodes may be outdated. Ask the nodes for the
+    // current members.
     if (may_look_up && client.finds_no_leader() && monotonic_now() - begun >= kLookUpAfter) {
+      // Ask for the member list only once. Otherwise, a faulty node could keep us busy by returning
+      // new, false addresses each time.
       may_look_up = false;
       client.learn_nodes(with_new_members(cluster).nodes);
     }

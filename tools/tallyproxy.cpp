@@ -250,9 +250,8 @@ class Proxy {
         if (pipe->link().mode == Mode::kCut) pipe->abort();
         pipe->settle(now);
         deadline = std::min(deadline, pipe->deadline());
-        // If the server behind the proxy has died, stop listening before we close the broken
-        // connection. Otherwise, a client that reconnects at once would think that the server is
-        // still up.
+        // If the real server has died, close the proxy's port before disconnecting the client.
+        // Otherwise, the client could reconnect at once and think that the server is up.
         Link& link = pipe->link();
         const bool may_refuse = pipe->broken() && pipe->lost_target() && link.mode == Mode::kPass;
         if (may_refuse && link.listener != nullptr && refuses(link.target)) link.listener.reset();
@@ -260,10 +259,14 @@ class Proxy {
       for (auto& [name, link] : links_) {
         // Skip links that are already listening. This loop only reopens closed ports.
         if (link.listener != nullptr) continue;
-        // We closed this port because the node behind it was down. Reopen it when the node is back.
-        // In the modes that simulate a network failure, the node's state must not be visible, so
-        // reopen it regardless. If listen() fails, the next check tries again.
-        if (now >= probe_at_ && (link.mode != Mode::kPass || !refuses(link.target))) listen(link);
+        if (now >= probe_at_) {
+          // During a simulated network failure, the port must be open. A closed port would tell
+          // clients that the server behind the proxy is down.
+          const bool simulates_failure = link.mode != Mode::kPass;
+          // Reopen the port once the server behind it accepts connections again. If listen() fails,
+          // we try again at the next check.
+          if (simulates_failure || !refuses(link.target)) listen(link);
+        }
         deadline = std::min(deadline, now + kProbeInterval);
       }
       if (now >= probe_at_) probe_at_ = now + kProbeInterval;

@@ -29,9 +29,9 @@ void Client::start(Time now, uint64_t operation_id, Operation operation) {
   request.operation = std::move(operation);
   request.ends_at = now + config_.operation_timeout;
   request.wake_at = now;
+  // Fast path: if no earlier request is due for a retry or a timeout, we can handle the new request
+  // without looping over them all.
   if (now < due_) {
-    // Fast path: no retry or timeout is due yet, so skip the other requests and handle only the new
-    // one.
     maybe_leave_session(now);
     maybe_open_session();
     if (now < due_) {
@@ -92,9 +92,8 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
     case Outcome::kUnknown:
     case Outcome::kNotApplied:
       if (refuses_one_copy(response.reason)) {
-        // This refusal does not prove that the command was never applied. For example, a follower
-        // forwards the command, and the network delivers it twice. The leader applies the first
-        // copy, then the session expires, and the leader refuses the second copy.
+        // The command may have been applied even though the leader refused it. The network can
+        // duplicate a forwarded command, and the leader may have refused only the second copy.
         request.maybe_applied = true;
         on_rejection(now, request, response);
         break;
@@ -136,12 +135,13 @@ bool Client::is_last_attempt(const Request& request, const ClientResponse& respo
   // not retry, because the reply would be too long again.
   if (response.outcome == Outcome::kUnknown && response.reason == Reason::kBadRequest) return true;
   const bool keys_full = response.reason == Reason::kKeysFull;
-  // The command was not applied. Retry, unless retries are turned off or the cluster's table of
-  // idempotency keys is full. That table can stay full for days.
+  // The command was not applied. Give up if retries are turned off, or if the cluster's table of
+  // idempotency keys is full. Retrying is then pointless, because the table can stay full for days.
   if (!request.maybe_applied) return !config_.retry || keys_full;
-  // Applying a command stores its idempotency key. So if the key cannot be stored, the command was
-  // never applied, and we can give up. Trust only the leader on this: its answers have a nonzero
-  // index. A follower's table of keys may be out of date.
+  // If the command had been applied, the leader would already have its idempotency key. So "no room
+  // for the key" from the leader means that we can safely stop retrying. Only the leader's answers
+  // have a nonzero index. We do not rely on a follower's answer, because its data may be out of
+  // date.
   return keys_full && response.index != LogIndex(0);
 }
 
@@ -161,12 +161,13 @@ void Client::on_rejection(Time now, Request& request, const ClientResponse& resp
         finish(request, request.maybe_applied ? Outcome::kUnknown : Outcome::kRejected, reason);
         return;
       }
-      // The session has expired, so the nodes have not executed this attempt, and never will. But
-      // they may have executed an earlier attempt while the session was still open.
+      // Stop waiting for this attempt. Its session has expired, so the nodes will never execute it.
       request.in_flight = false;
       request.wake_at = now;  // send it again as soon as the next session is open
       be_due(now);
       lose_session();
+      // If the command may have been executed before the session expired, report an unknown
+      // outcome. Resending it in a new session could execute it twice.
       if (request.maybe_applied && !request.finished) finish_undecided(request, reason);
       return;
     case Reason::kSessionsFull:

@@ -62,9 +62,9 @@ struct ClientConfig {
   // Says what the client does when an answer shows that an operation was not applied. True: it
   // sends the request again. False: the operation ends at once with kNotApplied.
   bool retry = true;
-  // Whether to resend a command that may already have been executed. If false, such a command ends
-  // with kUnknown. The simulator turns this off when it tests other systems that cannot detect
-  // duplicates.
+  // True: the client resends a command even if it may already have been executed.
+  // False: the client gives up and reports kUnknown. The simulator uses false for systems that
+  // would execute a resent command twice.
   bool repeats_unknown = true;
   // True: a follower that receives a request asks the leader on the client's behalf (see
   // ClientRequest::forward). False: the follower only says which node leads, and the client sends
@@ -86,13 +86,15 @@ class Client {
  public:
   // Executes a command exactly once.
   struct Execute {
-    // The command to execute, already encoded as bytes. It is needed only until the request is
-    // done. So create it with Bytes::passing(), which is optimized for temporary data.
+    // The encoded command. It is needed only until the request ends, so create it with
+    // Bytes::passing(), the factory function for short-lived data.
     Bytes command;
-    // A request in a session that the caller has opened with OpenSession. The caller numbers the
-    // requests itself.
+    // Identifies a command by its session and its sequence number. Use this if you have opened the
+    // session yourself.
     struct Numbered {
       SessionId session;
+      // The caller gives each command in the session a new number, so that the nodes can recognise
+      // a retry and do not execute it twice.
       uint64_t sequence = 0;
       uint64_t first_outstanding = 0;
     };
@@ -105,9 +107,9 @@ class Client {
       // as a Redis client. Otherwise empty.
       Origin origin = {};
     };
-    // Each command needs a unique id, so that a retry is not executed twice. Leave this unset to
-    // let the Client choose the id.
-    // To look up an old result, pass the old id with an empty `command`.
+    // The command's unique id, which keeps a retry from being executed twice. With std::monostate,
+    // the Client chooses the id itself. To fetch the result of an earlier command instead of
+    // executing a new one, pass the earlier id and leave the command empty.
     std::variant<std::monostate, Numbered, Keyed> identity = {};
   };
   // Reads from the state machine, and changes nothing.
@@ -130,8 +132,8 @@ class Client {
     uint64_t operation_id;
     Outcome outcome;
     Reason reason;
-    // The result of the operation, copied from the node's ClientResponse. If no result arrived,
-    // these five fields keep their defaults.
+    // The fields from here to `reply` are copied from the node's response. They keep their default
+    // values if the operation ended without a result.
     LogIndex index = {};
     Term term = {};
     Duration age = {};
@@ -145,9 +147,9 @@ class Client {
   Client(Client&&) = default;
   Client(const Client&) = delete;
 
-  // Begins an operation at time `now`. The caller chooses `operation_id`; dones() reports the end
-  // of the operation under this id.
-  // REQUIRES: open_count() < operations_max.
+  // Starts an operation. The caller chooses `operation_id`, and later uses it to find the
+  // operation's result (see dones()).
+  // REQUIRES: the number of unfinished operations is below the configured limit, operations_max.
   void start(Time now, uint64_t operation_id, Operation operation);
   // Handles a response from the node `from`. Pass in late responses too, because they can still
   // tell us whether the operation succeeded.
@@ -198,8 +200,8 @@ class Client {
   }
   // The number of operations that have begun and not ended.
   size_t open_count() const { return open_count_; }
-  // The session that the client opens automatically for its commands. The session's number is 0 if
-  // none is open.
+  // The client opens a session by itself when a command needs one. Returns the id of that session,
+  // or SessionId(0) if none is open.
   const SessionId& session() const { return session_; }
   // Returns the time at which the client first sent a request for this unfinished operation, or
   // nullopt if it has sent none yet.
@@ -290,8 +292,8 @@ class Client {
   // The earliest time at which a request may time out or have to be sent again. Until then, the
   // client has nothing to do.
   Time due_ = kNever;
-  // The result of the last call of first_outstanding(). It is stored because computing it takes
-  // time. 0: the stored result is out of date, so the next call must compute it again.
+  // Caches the lowest sequence number that has no answer yet, because finding it is slow. The value
+  // 0 means that it must be recomputed.
   mutable uint64_t first_outstanding_ = 0;
   std::vector<Send> sends_;
   std::vector<Done> dones_;

@@ -18,8 +18,8 @@ struct Operation {
     // The client does not know what happened. The operation may take effect at any time after
     // `invoke_ns`, or never.
     kUnknown,
-    // The addition was refused, because the result would be out of bounds or overflow 64 bits. The
-    // checker verifies this against the counter's value.
+    // The addition was refused, because the counter would overflow 64 bits or exceed the limits
+    // that the client set. The history checker verifies that the refusal was justified.
     kRejected,
     // The operation definitely had no effect, and never will, for example because there was no
     // leader. The client learned nothing about the counter.

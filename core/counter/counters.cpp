@@ -60,10 +60,10 @@ uint64_t Counters::added_record_count(std::string_view command, uint64_t enough)
   // A command is a list of operations. Each takes at least 4 bytes and creates at most one counter.
   // So a command creates at most size / 4 counters.
   constexpr size_t kOperationBytesMin = 4;
-  // Counting the new counters is slow, and the caller only needs to know whether they exceed the
-  // limit `enough`. Say the limit is 100, and the command is so short that it can create at most
-  // 10. Then we return 10 without counting.
-  if (command.size() / kOperationBytesMin <= enough) return command.size() / kOperationBytesMin;
+  const uint64_t upper_bound = command.size() / kOperationBytesMin;
+  // The caller only needs to know whether the count exceeds `enough`. If even the upper bound does
+  // not, return that bound, because exact counting is slow.
+  if (upper_bound <= enough) return upper_bound;
   uint64_t count = 0;
   Increment increment;
   while (!command.empty() && take_operation(command, increment)) {

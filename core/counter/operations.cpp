@@ -18,7 +18,8 @@ namespace {
 constexpr uint64_t kHasLower = 1;
 constexpr uint64_t kHasUpper = 2;
 constexpr uint64_t kWantsNameHash = 4;
-// This bit is set in an answer's error code if the answer includes the hash of the counter's name.
+// A flag in the first byte of an encoded answer. It tells the decoder that the answer includes a
+// hash of the counter's name.
 constexpr uint64_t kHasNameHash = 4;
 
 constexpr size_t kWordBytes = 8;

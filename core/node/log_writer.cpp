@@ -37,11 +37,11 @@ void LogWriter::persist(Output& output, Time now) {
   }
   if (!output.persist.empty()) owed_.merge(output.persist);
   requested_number_ = output.persist_number;
-  // Do not start a disk write in these cases:
-  // - Another write is running. Only one can run at a time.
-  // - There is no new data, and it is too early to write the "seal", a record that says "the
-  //   previous write is complete".
-  if (is_writing() || (owed_.empty() && now < seal_due_at())) return;
+  // Only one disk write can run at a time.
+  if (is_writing()) return;
+  // If there is no new data, write nothing until it is time for the "seal": a record that marks the
+  // previous write as complete.
+  if (owed_.empty() && now < seal_due_at()) return;
   const Log& log = node_.raft->log();
   write_.hard_state.reset();
   write_.reset.reset();

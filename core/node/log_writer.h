@@ -36,8 +36,8 @@ class LogWriter {
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_number() const { return durable_number_; }
-  // Returns the time at which persist() should mark the last write as complete on disk ("seal" it),
-  // or kNever if that is not needed.
+  // Returns when the next "seal" must be written, or kNever if none is needed. A seal is a record
+  // that tells crash recovery that the last write was completed.
   Time seal_due_at() const;
 
  private:

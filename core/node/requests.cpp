@@ -61,14 +61,13 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       return;
     }
   }
-  // A follower refuses the request itself if it has no room for the idempotency key. The client
-  // then knows for sure that the request was not applied.
-  //
-  // A refusal from the leader would not prove this, because the network may deliver a forwarded
-  // request twice. The leader could refuse the first copy for lack of room, and then apply the
-  // second copy after old keys have expired.
+  // If a follower has no room for the request's idempotency key, it refuses the request instead of
+  // forwarding it to the leader.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
+    // We can promise "not applied" only because we have not forwarded the request. The network may
+    // duplicate a forwarded request, and the leader could refuse one copy but apply the other once
+    // it has room.
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
     // Nodes delete expired idempotency keys only when they apply a log entry. In an idle cluster,
     // that would never happen. So send the leader a dummy request that creates an entry. It closes
@@ -166,9 +165,9 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
 void Requests::ask_for_read_index() {
   const Raft& raft = *node_.raft;
   if (node_.now >= ask_at_ && raft.leader() != kNoNode) {
-    // If no client has read for a while, do a dummy read, just to confirm with the leader that this
-    // node is still up to date. If the node later loses the leader, it can then tell clients how
-    // old its data may be.
+    // No client has read for a while, so do a dummy read. Each read that the leader confirms
+    // records "our data was current at this time". If the leader becomes unreachable, we use that
+    // time to tell clients how old our data may be.
     admit_read(kNobody, ClientRequest{.operation = ReadIndexRequest{}}, /*can_confirm=*/true);
   }
   const uint64_t context = std::exchange(new_reads_context_, 0);
@@ -177,9 +176,9 @@ void Requests::ask_for_read_index() {
     node_.inputs.emplace_back(ReadRequest{context});
     return;
   }
-  // The leader wants to know that we still follow it. If our log is damaged, we may have voted for
-  // a newer leader and forgotten about it. So we promise that we still follow it only if our log is
-  // undamaged and our term is on disk.
+  // The leader wants our promise that we have not voted for a newer leader. We give it only once
+  // our current term is on disk. We cannot give it while our log is damaged, because we may have
+  // voted for a newer leader and lost the record of that vote.
   const bool promises = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest question;
   question.request_id = context;
@@ -242,9 +241,8 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   }
   ClientResponse relayed = response;
   relayed.request_id = forward->request_id;
-  // The network may have delivered our forwarded request twice. The leader could then execute it
-  // once, and refuse it the other time. So a refusal such as "busy" must reach the client as
-  // "outcome unknown".
+  // If the leader answers "busy" or similar, tell the client "outcome unknown". The network may
+  // have duplicated our forwarded request, and the leader may have executed the other copy.
   const bool of_this_copy =
       relayed.outcome == Outcome::kNotApplied ||
       (relayed.outcome == Outcome::kRejected && refuses_one_copy(relayed.reason));

@@ -34,9 +34,9 @@ class Requests {
 
   // ---- Before a Raft step
 
-  // Handles a new ClientRequest: accepts it, forwards it to the leader, or refuses it.
-  // `followers_full` is true if so many disks in the group are full that no new command can be
-  // committed (see Raft::lacks_room()).
+  // Handles a new request from a client: accepts it, forwards it to the leader, or refuses it.
+  // `followers_full` is true if too few nodes have free disk space to commit a new command (see
+  // Raft::lacks_room()).
   void admit(Envelope&& envelope, bool followers_full);
   // Proposes all commands that have arrived since the last call, together in a single log entry.
   // This saves work, because replicating an entry costs more than executing a typical command.
@@ -78,8 +78,8 @@ class Requests {
   uint64_t proposed_count() const { return proposed_count_; }
 
  private:
-  // A client has sent a write and is waiting for our answer. We may pack several writes into one
-  // log entry. They then share an id, `context`, and we answer them all at the same time.
+  // A client's write that is waiting for our answer. Writes that go into the same log entry have
+  // the same `context` id, and are answered together.
   struct WaitingWrite {
     uint64_t context;
     Endpoint client;
@@ -154,10 +154,11 @@ class Requests {
   uint64_t command_count_ = 0;
   uint64_t proposed_count_ = 0;
 
-  // The next id for matching answers to requests. Ids start at a random value, so that a late
-  // answer from before a restart matches no request. Ids only increase, which keeps the queues
-  // sorted.
+  // The id for the next request. It starts at a random value, so that a late answer from before a
+  // restart is not mistaken for the answer to a new request.
   uint64_t next_context_;
+  // The writes that wait for an answer, oldest first. Ids only increase, so this queue is sorted by
+  // id, as are the other request queues.
   std::deque<WaitingWrite> writes_;
   // An upper bound on how many records the pending writes will add to the state machine. Used to
   // enforce the limit on the number of records.
@@ -166,8 +167,8 @@ class Requests {
   // the last log entry that its answer must include. It then waits until this node has applied that
   // entry.
   std::deque<WaitingRead> reads_;
-  // Reads are grouped so that one request to the leader serves them all. This is the current
-  // group's id, or 0 if the group is empty.
+  // The id of the batch that newly arrived reads join, or 0 if no batch has been started. Batching
+  // lets the node check with the leader once for many reads.
   uint64_t new_reads_context_ = 0;
   // The time of the next dummy read. When no clients are reading, the node does such a read from
   // time to time, to confirm that it has not fallen behind the leader (see ask_for_read_index()).
@@ -181,8 +182,8 @@ class Requests {
   NodeId leader_;
   // The time at which this node lost its leader, or kNever if it currently has one.
   Time leaderless_since_ = kNever;
-  // This follower must apply the log up to this index without delay, because reads are waiting for
-  // these entries.
+  // A follower may normally postpone applying committed entries. It must not postpone those up to
+  // this index, because reads are waiting for them.
   LogIndex apply_wanted_;
 };
 

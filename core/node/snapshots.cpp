@@ -11,8 +11,8 @@ namespace {
 // Roughly how many bytes of a snapshot the node reads from the state machine at a time. The number
 // is small, so that the node can serve clients in between.
 constexpr size_t kFillBytes = 2 << 10;
-// While its disk is full, a node takes snapshots so that it can delete old log entries. It waits
-// this many election timeouts (election_timeout_min) between two such snapshots.
+// While its disk is full, a node keeps taking snapshots so that it can delete old log entries. This
+// is the pause between them, as a multiple of election_timeout_min.
 constexpr int64_t kRoomSnapshotTimeouts = 10;
 
 }  // namespace

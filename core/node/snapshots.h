@@ -124,8 +124,8 @@ class Snapshots {
   // here: true for success, false for failure. advance() later acts on the result and clears this
   // field.
   std::optional<bool> written_;
-  // Reads this node's state, piece by piece, while the node takes a snapshot. Empty when there is
-  // nothing left to read.
+  // While the node takes a snapshot, this object turns the node's state into snapshot pieces. It is
+  // reset to nullopt after the last piece.
   std::optional<SnapshotReader> reader_;
   // The node writes its own snapshot one piece at a time. Allocating memory for each piece would be
   // wasteful, so all pieces use this buffer.
@@ -144,10 +144,10 @@ class Snapshots {
   LogIndex tried_at_;
   Time due_at_ = kNever;
 
-  // ---- A full disk
-  //
-  // This node tells Raft whenever the disk becomes full or has room again. `full_` remembers the
-  // last report: true means that the disk was full.
+  // ---- Handling a full disk
+
+  // True if the disk was full when this node last checked. Whenever this value changes, the node
+  // tells Raft.
   bool full_ = false;
   // Used only while the disk is full: the time at which make_room() checks again whether the disk
   // has room.

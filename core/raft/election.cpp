@@ -93,10 +93,12 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
         0);
   }
-  // Ignore a candidate whose current term is far ahead of ours. Otherwise, an attacker could send
-  // the highest possible term and so block all future elections.
-  // A pre-vote request contains the candidate's next term, so subtract 1 to get its current term.
-  if (!is_in_reach(from, pre_vote ? request.term - 1 : request.term)) return;
+  // A pre-vote request carries the term that the candidate would start next, so its current term is
+  // one less.
+  const Term candidate_term = pre_vote ? request.term - 1 : request.term;
+  // Ignore a candidate whose term is implausibly high. Otherwise, an attacker could send the
+  // highest possible term, leaving no higher term for future elections.
+  if (!is_in_reach(from, candidate_term)) return;
   if (!pre_vote && request.term > term()) {
     note(NoteKind::higher_term_seen, from, request.term.value(), term().value());
     become_follower(request.term, kNoNode);
@@ -163,10 +165,10 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
     return;
   }
   note(NoteKind::transfer_received, from);
-  // If this node wins, it need not wait for any lease to end before it commits. (A lease lets a
-  // leader answer reads on its own, so those reads could miss a new leader's writes.) The current
-  // leader gave up its lease when it asked this node to take over. The leases of all earlier
-  // leaders have ended too, because the current leader waits for that before it hands over.
+  // A lease lets a leader answer reads on its own for a while. A new leader normally waits for old
+  // leases to end before it commits, or those reads could miss its writes.
+  // Here we need not wait. Before handing over to us, the current leader gave up its own lease and
+  // waited for all earlier ones to expire.
   leases_end_at_ = Time::min();
   // The leader has asked this node to take over, so start the election without a pre-vote. A
   // pre-vote would fail, because the other nodes refuse it while they still hear from a leader.

@@ -260,8 +260,8 @@ bool Raft::may_acknowledge() const {
          std::none_of(persisting_.begin(), persisting_.end(), is_reset);
 }
 
-// This node's log matches the leader's up to the index `verified`. But some of those entries may
-// not be on disk yet. This function acknowledges entries to the leader only once they are.
+// Tells the leader that our log matches its log up to the index `verified`. If some of those
+// entries are not on disk yet, the acknowledgement is delayed until they have been written.
 void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
   const bool may_answer = may_acknowledge();
   if (durable_index_ < verified || !may_answer) {
@@ -273,9 +273,10 @@ void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
     // Remember to send the acknowledgement after the disk write. A new term clears this flag, so a
     // new leader never gets an answer that was meant for the old one.
     acknowledge_owed_ = true;
-    // Answer a heartbeat even if entries are still being written, so that a node with a slow disk
-    // does not seem dead.
-    if (!may_answer || !request.entries.empty()) return;
+    if (!may_answer) return;
+    // If the request has entries, reply after the disk write. If it is only a heartbeat, reply now,
+    // so that a slow disk does not make us seem dead.
+    if (!request.entries.empty()) return;
   }
   send_success(std::min(durable_index_, verified), request.prev_log_index, request.round,
                request.sent_at);
@@ -301,10 +302,11 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // `request` says when the repair is complete, for example "once you have everything up to index
 // 100". This function remembers that index. It does nothing if no repair is under way.
 void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
-  // A delayed request may date from an earlier time when our log was damaged. Its index would be
-  // too low if more entries were committed since. So each repair has an id, and the request's id
-  // must match ours.
-  if (!is_repairing() || request.repair != repair_ || request.repair_index == LogIndex(0)) return;
+  if (!is_repairing()) return;
+  // Ignore a delayed request from an earlier repair of our log. It could make us stop repairing
+  // before we have all committed entries.
+  const bool is_for_this_repair = request.repair == repair_;
+  if (!is_for_this_repair || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
     note(NoteKind::repair_index_known, from, request.repair_index.value());
   }

@@ -123,8 +123,8 @@ void Raft::maybe_transfer() {
   const Progress* chosen = leading_->find(transfer_to());
   if (chosen == nullptr || now_ >= leading_->transfer_until) {
     note(NoteKind::transfer_given_up, transfer_to());
-    // Cancel the transfer, but leave our lease disabled if we have already told the follower to
-    // take over. That message could still arrive.
+    // Cancel the leadership transfer. If we have already told the follower to take over, it may
+    // still do so. Reads must therefore keep asking a quorum whether we still lead.
     leading_->transfer_to = kNoNode;
     return;
   }
@@ -321,17 +321,16 @@ void Raft::on_read_request(const ReadRequest& request) {
 bool Raft::has_lease() const {
   const EntryMark newest = log_.mark_at(commit_index_);
   if (newest.term != term() || leading_->lease_given_up) return false;
-  // Convert the timestamp of the newest committed entry to this node's clock, to find out when the
-  // entry was appended.
+  // Work out when we appended the newest committed entry. Log timestamps have a different starting
+  // point from this node's clock, so we must convert.
   const uint64_t since_election = newest.log_time - leading_->log_time_base;
   const Time appended_at =
       leading_->log_time_anchor + Duration(static_cast<int64_t>(since_election));
   return now_ - appended_at < config_.lease / 2;
 }
 
-// A leader with a lease answers reads without asking anyone. If a new leader committed during that
-// time, those reads would be stale. This function returns how long a new leader must wait for all
-// leases to end.
+// Returns how long a newly elected leader must wait before committing writes. Until then, an old
+// leader may still answer reads on its own. An earlier commit would make those reads stale.
 Duration Raft::longest_lease() const {
   return leases_end_at_ > now_ ? std::max(config_.lease, leases_end_at_ - now_) : config_.lease;
 }
@@ -465,13 +464,13 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
 void Raft::confirm_repairs() {
   for (Progress& progress : leading_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
-    // A follower that has forgotten its vote could vote twice in an election that is still running.
-    // To rule out such an election, all other voters must confirm that this node is their leader.
-    // In other cases, a quorum is enough.
+    // A follower that has forgotten its vote could vote twice in an unfinished election. So wait
+    // until all other voters follow us: then none is still a candidate. For any other follower, a
+    // quorum is enough to confirm that this node is still the leader.
     const uint64_t confirmed =
         progress.votes_lost ? round_confirmed_by_all_except(progress) : round_confirmed();
-    // Before telling the follower how many entries it must restore, confirm that we are still the
-    // leader. A newer leader may have committed more.
+    // Wait until the other nodes confirm that we still lead. If we had been replaced, our commit
+    // index could be outdated, and the follower would repair too little of its log.
     if (progress.repair_round > confirmed) continue;
     progress.repair_index = progress.repair_asked;
     note(NoteKind::follower_repair_index, progress.id, progress.repair_index.value());
@@ -523,9 +522,12 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
   // that the two logs could have in common. Only entries that compaction has not deleted are
   // searched.
   LogIndex agree = log_.last_index_not_above(reply.conflict_index, reply.conflict_term);
-  // If the logs already differ at the start of our log, only a snapshot can help. Setting `agree`
-  // below base_index() makes the leader send one.
-  if (agree == log_.base_index() && log_.term_at(agree) > reply.conflict_term) agree = agree - 1;
+  const LogIndex last_deleted = log_.base_index();
+  if (agree == last_deleted && log_.term_at(last_deleted) > reply.conflict_term) {
+    // The follower needs an entry that we have already deleted. Go back to before that entry, which
+    // makes the leader send a snapshot instead.
+    agree = last_deleted - 1;
+  }
   progress.state = Progress::State::kProbe;
   progress.probe_outstanding = false;
   progress.inflight.clear();
@@ -555,10 +557,9 @@ bool Raft::forget_acknowledged(Progress& progress, const AppendReply& reply) {
 // Stops sending entries to a follower whose disk is full, because it would keep refusing them.
 void Raft::wait_for_room(Progress& progress) {
   note(NoteKind::follower_full, progress.id, progress.next_index.value());
+  // These two settings make the leader send only heartbeats. The follower's answers will tell us
+  // when its full disk has free space again.
   progress.state = Progress::State::kProbe;
-  // The follower still needs heartbeats, because its answers tell us when it has free space again.
-  // So pretend that we are waiting for the answer to a probe: in that state, we send only
-  // heartbeats.
   progress.probe_outstanding = true;
   progress.inflight.clear();
 }
@@ -668,8 +669,8 @@ bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
     return false;
   }
   if (progress.entries_due_at == kNever) progress.entries_due_at = now_ + config_.deferral;
-  // Do not hold entries back when a heartbeat is due. Reads trigger heartbeats, and a read on this
-  // follower may be waiting for these entries.
+  // Do not delay new entries when a heartbeat is due. Reads trigger heartbeats, so a read may be
+  // waiting, and the follower may need the entries to answer it.
   return now_ < progress.entries_due_at && !heartbeat_due && transfer_to() == kNoNode;
 }
 
@@ -821,9 +822,8 @@ std::vector<Raft::Follower> Raft::followers() const {
 
 // Reports to the caller of step() which waiting reads may now be answered.
 void Raft::confirm_reads() {
-  // This function runs when followers may have confirmed that we are still the leader. Reads are
-  // not the only thing waiting for that. Repairs of damaged logs wait for it too, so handle them
-  // here.
+  // Like reads, repairs of damaged follower logs need an up-to-date commit index. So they too wait
+  // for a quorum to confirm that we still lead.
   confirm_repairs();
   std::deque<Leadership::PendingRead>& reads = leading_->pending_reads;
   if (reads.empty()) return;
@@ -878,8 +878,8 @@ uint64_t Raft::round_confirmed_by_all_except(const Progress& progress) const {
 
 // Returns when this leader was last in contact with a quorum.
 Time Raft::quorum_contact_at() const {
-  // contact_at is when we sent a message that the follower then answered. We use the send time
-  // because a delayed answer would make the contact look too recent.
+  // For each follower, use the time when we sent the last message that it answered. The answer's
+  // arrival time would mislead: the follower may have died while its answer was delayed.
   return quorum_value(now_, now_ - config_.election_timeout_min,
                       [](const Progress& progress) { return progress.contact_at; });
 }

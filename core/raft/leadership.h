@@ -40,16 +40,14 @@ struct Leadership {
     std::deque<LogIndex> inflight;
     // When the leader last sent log entries to this follower. Used only in the state kPipeline.
     Time appended_at;
-    // Replies can arrive out of order, so an old "I lack entry 10" can arrive after "I have entry
-    // 10". That must not be mistaken for data loss. To tell which reply is newer, the leader
-    // records when match_index last increased.
+    // When match_index last increased. If the follower rejects a message that we sent before this
+    // time, the rejection may just be outdated, and does not prove data loss.
     Time matched_at;
     // The time at which normal replication (kPipeline) began for this follower. It lets the leader
     // ignore late rejections of messages that were sent before then.
     Time pipeline_since;
-    // True if the leader briefly holds back new entries from this follower and then sends them
-    // together, so that the follower syncs its disk less often. The leader does this for followers
-    // that it did not need for the last commit.
+    // True if the leader did not need this follower for the last commit. The follower then gets new
+    // entries in slightly delayed batches, so it syncs its disk less often.
     bool deferred = false;
     // The leader sometimes collects new entries for a follower, to send them together. They must
     // not wait too long, so it sends them by this time at the latest. kNever if no entries are
@@ -76,7 +74,8 @@ struct Leadership {
     // When the leader last learned that this follower had crashed or exited. Time::min() if that
     // has never happened.
     Time gone_at = Time::min();
-    // True: according to its newest answer, the follower has a full disk and takes no entries.
+    // True if the follower's latest reply said that its disk is full, so it cannot accept new
+    // entries.
     bool full = false;
     // The priority of the follower, according to its newest answer. If it is higher than the
     // leader's own priority, the leader hands leadership over.
@@ -87,9 +86,9 @@ struct Leadership {
     // True if the follower's log is damaged, and the follower has also forgotten its term and its
     // vote.
     bool votes_lost = false;
-    // A follower can lose entries that it has already acknowledged, for example through disk
-    // damage. This is when the leader last noticed such a loss. Replies to earlier messages are out
-    // of date and are ignored.
+    // The time when the leader last noticed that this follower had lost entries, for example
+    // through disk damage. Replies to messages sent before then are ignored, because they may
+    // acknowledge lost entries.
     Time loss_known_at = Time::min();
     // Only the current leader knows which entries a damaged follower must get back. So before we
     // tell it, we confirm our leadership with a round of heartbeats. This number identifies that
@@ -99,9 +98,8 @@ struct Leadership {
     // entries again. We tell it the index only after a quorum confirms that we are still the
     // leader. If we had been replaced, we might not know about the latest commits.
     LogIndex repair_asked;
-    // If the follower's log is damaged, the leader sends it the lost entries again. This repair is
-    // complete when the follower's log is durable up to this index. The index is 0 until the leader
-    // has decided on it.
+    // To repair its damaged log, the follower must fetch and save all entries up to this index. 0
+    // means that the index is not known yet.
     LogIndex repair_index;
   };
   // A read that waits until a quorum has confirmed that this node still leads.

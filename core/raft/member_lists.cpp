@@ -34,10 +34,14 @@ void MemberLists::add_report(NodeId from, MemberList list) {
   reports_[from] = std::move(list);
 }
 
-// Returns true if we should accept a member list from this sender. The sender must be a member,
-// according to our log or to the backup list on our disk.
+// Returns true if we should accept a member list from this sender. We trust only nodes that we
+// already know to be members.
 bool MemberLists::may_report(NodeId from) const {
-  if (from == kNoNode || find_in(own_, from) != nullptr) return true;
+  // kNoNode means that the list comes from our own disk, not from another node.
+  if (from == kNoNode) return true;
+  if (find_in(own_, from) != nullptr) return true;
+  // Our log may have been lost, so also check the copy of the member list that we keep in a
+  // separate place on disk.
   const auto stored = reports_.find(kNoNode);
   return stored != reports_.end() && find_in(stored->second, from) != nullptr;
 }

@@ -45,9 +45,9 @@ class MemberLists {
   // The list from the node's own log.
   const MemberList& own() const { return own_; }
   void set_own(MemberList list);
-  // Records who is in the group according to node `from`, replacing its previous report. Reports
-  // from non-members are ignored. `from` is kNoNode for the backup list on our own disk, which
-  // tells us who the members are if our log is lost.
+  // Stores the member list that node `from` has sent us, replacing its previous list. Lists from
+  // non-members are ignored. `from` is kNoNode if the list comes from our own disk, where we keep a
+  // copy in case our log is lost.
   void add_report(NodeId from, MemberList list);
 
   // This node may have missed a change of the members. So this function looks for `id` not only in

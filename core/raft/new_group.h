@@ -16,9 +16,10 @@ struct NewGroup {
   std::vector<Entry> entries;
 };
 
-// This function lets the survivor `self` continue alone, by creating log entries that remove
-// everyone else. Pass the survivor's current term, its last entry, and the members in its log. The
-// caller must save the result to disk.
+// Creates log entries that remove every member except `self`, so that this node can continue alone.
+// The caller must save the result to disk.
+//
+// `term`, `last` and `members` are this node's current term, last log entry and member list.
 // REQUIRES: `members` contains `self` and at least one other node.
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,
                         const Member& self);

@@ -14,9 +14,8 @@ namespace {
 // number, there could never be another election. So a message may normally raise the term by at
 // most this much.
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
-// The most by which a node may raise its term at once when it has missed many elections. Such a
-// large increase is allowed only once per election timeout. Otherwise, forged messages could
-// quickly push the term to the largest 64-bit number.
+// A node that has missed many elections may catch up by raising its term by at most this much in
+// one jump.
 constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
 // Each node has a priority, and a leader hands leadership over to a node with a higher one. So a
 // leader that steps down because of a slow disk could get leadership straight back. To prevent
@@ -310,6 +309,8 @@ Time Raft::next_deadline() const {
 bool Raft::is_in_reach(NodeId from, Term term) {
   if (term <= hard_state_.term + kTermStepMax) return true;
   note(NoteKind::impossible_term, from, term.value(), hard_state_.term.value());
+  // Allow only one large jump of our term per election timeout. Otherwise, forged messages could
+  // quickly push the term to the largest 64-bit number.
   if (now_ < next_leap_at_) return false;
   next_leap_at_ = now_ + config_.election_timeout_min;
   become_follower(std::min(term, hard_state_.term + kTermLeapMax), kNoNode);

@@ -196,8 +196,8 @@ struct PeerGone {
 struct ChangeMembers {
   std::vector<Member> members;
 };
-// One input of Raft::step(). A step may also have no inputs at all. The caller makes such a step to
-// let Raft handle its timeouts (see Output::deadline).
+// An event for Raft::step() to handle. Timeouts need no event: just call step() at
+// Output::deadline, even if there are no inputs.
 using Input = std::variant<Received, Propose, ReadRequest, Committed, Synced, SnapshotSaved,
                            SnapshotInstalled, StorageFull, Transfer, PeerGone, ChangeMembers>;
 
@@ -219,9 +219,8 @@ struct Output {
     // True: delete the stored log, because a snapshot from the leader has replaced it. The new log
     // begins right after the last entry that the snapshot covers (see Raft::log().base()).
     bool reset = false;
-    // The index of the first entry to write, or 0 if there are no entries to write. The caller must
-    // write this entry and all later ones in Raft::log(). They replace whatever is stored from this
-    // index on.
+    // The caller must copy the entries in Raft::log() to disk, starting at this index and replacing
+    // anything stored from there on. 0 if there is nothing to copy.
     LogIndex first_index = {};
     // True if this node has just finished repairing its damaged log. The caller must write to disk
     // that the log is whole again. Until that write is durable, the node does not vote and does not
@@ -605,12 +604,13 @@ class Raft {
   // True: the storage has no room for new entries (see StorageFull).
   bool full_ = false;
   uint64_t priority_;
-  // Until this time, the node counts as unfit to lead, because its disk was recently too slow. It
-  // reports the priority 0, so that the next leader does not hand leadership straight back.
+  // After stepping down because of a slow disk, this node reports the lowest priority (0) until
+  // this time. Otherwise, the new leader might hand leadership straight back.
   Time unfit_until_ = Time::min();
 
-  // What the current step will ask the caller to write to disk. Initially, this includes the term
-  // and vote, because the values read at startup may never have been synced to disk.
+  // The changes that Raft has not yet asked the caller to write to disk. `hard_state` starts as
+  // true, to save the term and vote again at startup. The previous process may have written them
+  // but crashed before syncing them to disk.
   Output::Persist persist_owed_{.hard_state = true};
   // The number of the newest persist request (see Output::persist).
   uint64_t persist_number_ = 0;
@@ -624,13 +624,12 @@ class Raft {
   // While this node repairs its damaged log: an id that distinguishes this repair from earlier
   // ones. 0 if the log needs no repair.
   uint64_t repair_;
-  // Used only while this node repairs its damaged log by fetching entries from the leader. The
-  // repair is complete when the log is durable up to this index. The index is 0 until the current
-  // leader has sent it.
+  // This node's damaged log counts as repaired once all entries up to this index are on disk. 0
+  // until the current leader tells us the index. Used only during a repair.
   LogIndex repair_index_;
 
-  // Until this time, an old leader may still answer reads on its own. If this node is elected, it
-  // must not commit earlier, or those reads would miss the new writes.
+  // An old leader may keep answering reads until this time, without noticing that it was replaced.
+  // A new leader must commit nothing until then, or those reads would be stale.
   Time leases_end_at_ = Time::min();
 
   // ---- State of a follower

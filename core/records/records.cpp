@@ -326,7 +326,8 @@ std::optional<std::vector<const Records::Subset*>> Records::find_in_index(
     }
     size_t count = 0;
     for (const Subset* subset : subsets) count += subset->size();
-    // If the request has several conditions, use the one that matches the fewest records.
+    // Keep the condition that matches the fewest records. The caller then has the fewest records to
+    // check against the remaining conditions.
     if (best && best_count <= count) continue;
     best = std::move(subsets);
     best_count = count;

@@ -75,8 +75,8 @@ std::string parse_record_request(std::string_view text, RecordRequest& request);
 // must continue. Otherwise, returns an empty string.
 std::string_view next_record(std::string_view reply);
 
-// Converts `reply`, the result of a command or a query, into a JSON object. `index` is the log
-// index of the command, or of the last entry that the query has seen.
+// Converts the reply to a command or a query into a JSON object. For a command, `index` is its log
+// index. For a query, it is the last index applied before the query ran.
 std::string record_reply_json(std::string_view reply, LogIndex index);
 
 }  // namespace tally

@@ -38,8 +38,8 @@ void Keys::set_time(LogTime now) {
   while (!deadlines_.empty() && deadlines_.front().at < now_) {
     std::pop_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
     const auto key = keys_.find(deadlines_.back().key);
-    // This key was scheduled for removal. But a new command may have reused the key after it
-    // expired, which gives it a later removal time. So remove the key only if that time has passed.
+    // Check `forgotten_at` again before removing the key. Since we scheduled the removal, a new
+    // command may have reused the key and extended its life.
     if (key != keys_.end() && key->second.forgotten_at < now_) remove(key);
     deadlines_.pop_back();
   }

@@ -73,10 +73,9 @@ class Keys {
     Origin origin;
     Remembered remembered;
   };
-  // Identifies a quota of idempotency keys. Every client address (`origin`) has two quotas:
-  // - One for requests that execute a command.
-  // - One for requests that ask "was my command executed?". It is separate, so that a client can
-  //   still ask after it has sent too many commands.
+  // Each client address may store only a limited number of idempotency keys. This struct identifies
+  // one such quota. Commands and "was my command executed?" questions have separate quotas, so a
+  // client can still ask after sending too many commands.
   struct Share {
     Origin origin;
     // True for requests that only ask "was my command executed?". If the answer is no, the nodes
@@ -100,15 +99,14 @@ class Keys {
 
   LogTime now_;
   Capture::Map keys_;
-  // One client must not be able to fill the table with its idempotency keys. So this map counts the
-  // keys in each quota (see Share). An entry is erased when its count drops to 0.
+  // How many idempotency keys each client address holds (see Share), so that we can stop one client
+  // from filling the table. Entries that reach 0 are erased.
   std::map<Share, uint64_t> share_counts_;
   // A min-heap that says when to remove each key from the table (Key::forgotten_at).
   std::vector<Deadline> deadlines_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all keys
-  // Lets a snapshot read the idempotency keys as they were at the start of the snapshot. Before you
-  // change a key, call capture_->keep(), which saves the old value for the snapshot. Null if no
-  // snapshot is being taken.
+  // Null unless a snapshot is being taken. During a snapshot, call capture_->keep() before changing
+  // a table entry, so that the snapshot still sees the old entry.
   Capture* capture_ = nullptr;
 };
 

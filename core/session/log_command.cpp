@@ -33,9 +33,11 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
     command.key_count_max = limits.key_count_max;
     command.origin = once->origin;
     command.origin_key_count_max = limits.origin_key_count_max;
+    // An empty command asks "was my command executed?". If the answer is no, the nodes store its
+    // key, so that the command cannot run later.
     if (once->command.empty()) {
-      // A request without a command only asks "was my earlier command executed?". This rarely needs
-      // to store a new key. So a much smaller limit per client address is enough.
+      // Asking whether a command was executed rarely stores a new key. So each client address gets
+      // a much smaller key quota for such questions.
       command.origin_key_count_max = limits.origin_key_count_max / 20 + 1;
     } else {
       command.key_count_max = usable_keys(limits.key_count_max);

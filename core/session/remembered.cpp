@@ -25,13 +25,15 @@ void Remembered::execute(LogTime now, std::string_view command, LogIndex index,
 }
 
 void Remembered::repeat(std::string_view command, Answer& out) const {
-  // The client gets the stored answer if any of these is true:
-  // - It sent no command, and only wants the result.
-  // - It was already told "never applied". That must stay true, whatever command arrives later.
-  // - It sent the same command as before.
-  const bool same = command.empty() || answer.reason == Reason::kNeverApplied ||
-                    command_hash == XXH3_64bits(command.data(), command.size());
-  if (!same) {
+  const bool gets_stored_answer =
+      // A client sends an empty command when it only wants the result of its earlier request.
+      command.empty() ||
+      // If we have told the client that its request will never run, we must keep that promise,
+      // whatever command arrives later.
+      answer.reason == Reason::kNeverApplied ||
+      // If the hashes are equal, the client has sent the same command as before.
+      command_hash == XXH3_64bits(command.data(), command.size());
+  if (!gets_stored_answer) {
     out.outcome = Outcome::kRejected;
     out.reason = Reason::kOtherCommand;
     return;

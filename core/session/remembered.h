@@ -13,8 +13,8 @@
 
 namespace tally {
 
-// Both sessions (core/session/sessions.h) and idempotency keys (core/session/keys.h) store their
-// results in this form.
+// The saved answer to one client request, kept in case the client retries. Both
+// core/session/sessions.h and core/session/keys.h use this struct.
 struct Remembered {
   // The XXH3 hash of the command. A repeated request gets the stored answer only if its command has
   // the same hash. This catches a client that wrongly reuses a sequence number or an idempotency
@@ -32,12 +32,12 @@ struct Remembered {
   // executed any more, and the client can rely on the answer.
   void execute(LogTime now, std::string_view command, LogIndex index, StateMachine& machine);
 
-  // Answers a request that we have seen before, so that its command does not run twice. `out` gets
-  // the stored answer, marked as a duplicate, if:
-  // - `command` is the same as the first time, or
-  // - `command` is empty, because the client only wants the result, or
-  // - we have already told the client "never applied".
-  // Otherwise, `out` gets the error kOtherCommand.
+  // Answers a retried request without running it again: `out` gets the stored answer, marked as a
+  // duplicate.
+  //
+  // If `command` differs from the original command, `out` gets the error kOtherCommand instead.
+  // This check is skipped if `command` is empty (a mere lookup), or if the original request was
+  // cancelled before it ran.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

@@ -100,14 +100,17 @@ class Sessions {
     // When the session expires: the time of its last use plus its timeout. The first log entry with
     // a later timestamp ends the session.
     LogTime expires_at;
-    // The stored answers. The answer to sequence number N is in answers[N % answers.size()]. The
-    // size is 0 or a power of two, and grows up to kSessionWindow.
+    // The answers that this session keeps in case the client retries. The vector grows as needed,
+    // up to kSessionWindow elements.
     std::vector<Place> answers;
     uint64_t id_hash = 0;       // the hash of the session's number and secret
     mutable uint64_t hash = 0;  // what this session contributes to hash_sum_
     // True if the session has changed since `hash` was computed. changed_ lists all such sessions.
     mutable bool has_changed = false;
 
+    // Returns the slot for the answer to request number `sequence`. The mask computes `sequence %
+    // answers.size()`, because the size is a power of two.
+    // REQUIRES: `answers` is not empty.
     Place& place_of(uint64_t sequence) { return answers[sequence & (answers.size() - 1)]; }
   };
   using Capture = MapCapture<uint64_t, Session>;
@@ -143,8 +146,8 @@ class Sessions {
   // The sessions whose hashes are out of date. The hashes are recomputed only when they are needed,
   // or when this list is full.
   mutable std::vector<const Session*> changed_;
-  // The snapshot in progress, or null if there is none. Call capture_->keep() before you change a
-  // session, because the snapshot needs the old value.
+  // A snapshot must show the sessions as they were when it began. So before changing a session,
+  // call capture_->keep() to save a copy. Null if no snapshot is in progress.
   Capture* capture_ = nullptr;
 };
 

@@ -18,8 +18,8 @@ enum ItemKind : uint64_t { kStart = 1, kSession = 2, kKey = 3, kMachine = 4, kEn
 // Even a tiny snapshot item takes time to process. So when we limit the work per call, each item
 // counts as at least this many bytes.
 constexpr size_t kItemWorkBytesMin = 16;
-// A snapshot is sent in pieces of at most max(kCutBytes, piece_bytes) bytes. A value that does not
-// fit into one piece continues in the next.
+// The size limit for one piece of a snapshot, unless the caller asks for larger pieces. A longer
+// value is split across several pieces.
 constexpr size_t kCutBytes = 64 << 10;
 // Each item of a snapshot begins with its length, which takes at most this many bytes.
 constexpr size_t kNumberBytesMax = 10;

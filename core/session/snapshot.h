@@ -20,8 +20,9 @@ namespace tally {
 // when this object was created, even if more log entries are applied in the meantime.
 class SnapshotReader {
  public:
-  // Begins a snapshot of `state`. Every piece except the last has at least `piece_bytes` bytes.
-  // REQUIRES: `state` outlives this object, and is not replaced while this object exists.
+  // Begins a snapshot of `state`. Do not destroy `state` or assign to it while this reader exists.
+  // The snapshot is produced in pieces of at least `piece_bytes` bytes. Only the last piece may be
+  // smaller.
   // REQUIRES: `state` has no other SnapshotReader.
   SnapshotReader(ReplicatedState& state, size_t piece_bytes);
 

@@ -75,8 +75,8 @@ struct AppendReply {
   // If `success` is false: the highest index at which the follower's log may still match the
   // leader's log.
   LogIndex conflict_index;
-  // The term of the follower's entry at conflict_index, set only on failure. With it, the leader
-  // can go back through its log term by term instead of entry by entry (thesis §3.5).
+  // If the follower rejects the append, this is the term of its entry at conflict_index. It lets
+  // the leader skip whole terms while searching for the last matching entry (thesis §3.5).
   Term conflict_term;
   // Copied from the AppendRequest. It tells the leader which append the follower has refused, so
   // that the leader can ignore the refusal of an old one.
@@ -143,10 +143,12 @@ enum class Outcome : uint8_t {
   kRejected = 3,
 };
 
-// A failed request gets two codes: a Reason (why did it fail?) and an Outcome (was it executed?).
-// The comments below say which usually go together. But a write that a follower forwarded may get
-// the outcome "unknown", because the leader may have received it twice and executed one copy.
+// Says why a request failed. The client also gets an Outcome, which says whether the request was
+// executed. Each value below names its usual Outcome.
 enum class Reason : uint8_t {
+  // A write that a follower forwards may get Outcome::kUnknown instead of the outcome listed here.
+  // The network may have duplicated the write, and the leader may have executed one copy.
+
   kNone = 0,
   // The node is not the leader. ClientResponse::leader_hint names the leader, if it is known. The
   // client gets Outcome::kNotApplied.
@@ -178,8 +180,8 @@ enum class Reason : uint8_t {
   // The command or the query is not valid. ClientResponse::error_msg says what is wrong. Outcome:
   // kRejected.
   kBadRequest = 11,
-  // The node is shutting down, or its disk has failed. The outcome of the request is kNotApplied.
-  // At present, nodes never send this reason.
+  // Currently unused. It means that the request was not executed (Outcome::kNotApplied), because
+  // the node is shutting down or its disk has failed.
   kStopping = 12,
   // There is no disk space for new log entries. The group accepts commands again as soon as space
   // is free. Outcome: kNotApplied.
@@ -248,8 +250,8 @@ struct ExecuteRequest {
   // The client has received the answers to all requests whose sequence numbers are lower than this.
   // So the nodes no longer need to store these answers.
   uint64_t first_outstanding = 0;
-  // The command for the state machine to execute. Create it with Bytes::passing(), which allocates
-  // memory for short-lived data.
+  // The command for the state machine to execute. A request is freed soon, so create this field
+  // with Bytes::passing(), the allocator for temporary data.
   Bytes command;
 };
 
@@ -368,9 +370,11 @@ struct ClientResponse {
   uint64_t request_id = 0;
   Outcome outcome = Outcome::kOk;
   Reason reason = Reason::kNone;
-  // For a write, this is the index of the log entry that holds the command, even if the command was
-  // refused. It is 0 if the write never reached the log. For a read, the answer shows the state as
-  // of this index.
+  // The log index that this response refers to:
+  // - Query: the last entry that was applied when the data was read.
+  // - ReadIndexRequest: the read index.
+  // - Write: the entry that holds the command, whether or not the command then succeeded. 0 if the
+  //   write never reached the log.
   LogIndex index = {};
   // The term of the log entry at `index`, or 0 if the node has already deleted that entry.
   // Together, `term` and `index` identify a position in the log (see struct Token).

@@ -16,8 +16,8 @@ namespace tally {
 namespace {
 
 constexpr std::string_view kJson = "application/json";
-// This bit is set in the request id of a query for a single record, so that the server can answer
-// with 404 if the record does not exist. The other bits identify the HTTP client.
+// The top bit of a request id means "this query asks for a single record". The other bits identify
+// the HTTP client.
 constexpr uint64_t kSingleRecord = uint64_t{1} << 63;
 
 // Decodes a part of a URL: replaces codes such as %20 by their characters, and '+' by a space.
@@ -225,6 +225,8 @@ size_t RecordsServer::reply(Time now) {
 
 void RecordsServer::answer_query(const ClientResponse& response) {
   const uint64_t client = response.request_id & ~kSingleRecord;
+  // A query for a single record needs special handling: if the record does not exist, the client
+  // must get HTTP status 404.
   const bool is_single = client != response.request_id;
   if (response.outcome == Outcome::kOk) {
     // Without a record, the reply has only one line.

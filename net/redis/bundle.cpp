@@ -8,9 +8,8 @@ namespace {
 // When a RedisBundle is cleared, buffers of up to this many bytes are kept, so that the next
 // commands need no new allocation. Larger buffers are freed.
 constexpr size_t kKeptBytes = 256;
-// The server limits the number of commands in progress, and large commands count as several: one
-// extra for every 16 counters. For example, an MGET of 32 counters counts as 3. Its long reply
-// takes more memory, because the cluster stores it in case of a retry.
+// The server limits how many commands are in progress. A large command counts as one extra command
+// for every 16 counters that it accesses.
 constexpr size_t kOperationsPerWeight = 16;
 
 void put_value(int64_t value, bool resp3, std::string& out) {
@@ -43,6 +42,8 @@ void RedisBundle::add_reads(Kind kind, std::span<const std::string_view> names) 
   for (const std::string_view name : names) append_operation({.name = name}, command_);
   replies_.push_back({kind, static_cast<uint32_t>(names.size())});
   read_count_ += names.size();
+  // A read of many counters counts as several commands towards the server's load limit. Its reply
+  // is long, and stays in memory in case of a retry.
   weight_ += 1 + names.size() / kOperationsPerWeight;
 }
 

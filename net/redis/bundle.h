@@ -65,9 +65,10 @@ class RedisBundle {
 
   // ---- Replying
 
-  // Appends one Redis reply to `out` for each command that was added, and returns how many of the
-  // replies are errors. Takes the results of the commands from the front of `answers`, which is the
-  // state machine's reply. `resp3` selects version 3 of the Redis protocol.
+  // Appends one Redis reply to `out` for each command in this object. Returns how many of these
+  // replies are errors. `answers` holds the state machine's results for the commands. This function
+  // removes the results that it uses from the front. If `resp3` is true, the replies are encoded in
+  // version 3 of the Redis protocol.
   size_t put_replies(std::string_view& answers, bool resp3, std::string& out) const;
   // Appends an error reply for each command to `out`: `write_error` for increments and
   // transactions, and `read_error` for reads. Returns the number of replies.

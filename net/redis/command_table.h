@@ -67,10 +67,8 @@ struct RedisCommand {
   // The number of arguments, including the command's name. As in Redis, a negative number -n means
   // "n or more arguments".
   int arity;
-  // Which arguments are counter names, encoded as in the reply to COMMAND in Redis:
-  // - 0: none, as in PING.
-  // - 1: only the first, as in "INCRBY a 5".
-  // - -1: all, as in "MGET a b c".
+  // Says which arguments are keys (counter names), using Redis's own convention: 0 means none
+  // (PING), 1 means only the first (INCRBY a 5), and -1 means all (MGET a b c).
   int last_key;
   std::string_view summary;
 

@@ -118,9 +118,9 @@ Permission RedisServer::permission_of(const Connection& connection) {
   return identity == nullptr ? permission : std::min(permission, identity->permission);
 }
 
-// Call this only if the client is not logged in, or lacks the permission for `command`. Returns the
-// error message to send. Some commands, such as AUTH, work without a login, so they get an empty
-// string.
+// Returns the "permission denied" or "login required" error for `command`. Returns an empty string
+// if the command needs no login, such as AUTH.
+// REQUIRES: the client is not logged in, or lacks the permission for `command`.
 std::string RedisServer::permission_error(const Connection& connection,
                                           const RedisCommand& command) {
   if (connection.user != nullptr) {

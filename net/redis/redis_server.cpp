@@ -152,8 +152,8 @@ void RedisServer::on_connection_ready(Connection& connection, uint32_t events) {
 
 // Returns how many more bytes the server may read from the connection now.
 size_t RedisServer::input_room(const Connection& connection) {
-  // If the first command is still incomplete, keep reading even if the buffer is full. Otherwise, a
-  // very large command could never arrive. The parser limits its size.
+  // Ignore the buffer limit while the next command is only partly received, or a very large command
+  // could never arrive. The parser enforces a maximum command size.
   if (connection.in.size() < connection.need) return kReadBytes;
   return kHeldInputBytesMax - std::min(kHeldInputBytesMax, connection.in.size());
 }
@@ -284,9 +284,12 @@ void RedisServer::wait_for_index(Connection& connection, size_t bytes) {
 // Returns the events that the event loop should report for the connection's socket. The server
 // stops watching for input while the connection's buffer of waiting commands is full.
 uint32_t RedisServer::wanted_events(const Connection& connection) const {
-  // Edge-triggered mode is faster, because epoll checks a socket only when something has arrived.
-  // With TLS we cannot use it, because we do not see whether a read has emptied the socket.
-  uint32_t events = config_.credentials == nullptr ? EPOLLET | kStopsReadEarly : 0;
+  // Edge-triggered epoll works only if we can tell when a read has emptied the socket. With TLS, we
+  // cannot tell.
+  const bool can_use_edge_trigger = config_.credentials == nullptr;
+  // Edge-triggered mode (EPOLLET) is faster, because epoll checks a socket only when new data has
+  // arrived.
+  uint32_t events = can_use_edge_trigger ? EPOLLET | kStopsReadEarly : 0;
   if (!connection.ended && input_room(connection) > 0) events |= EPOLLIN;
   if (connection.blocked) events |= EPOLLOUT;
   return events;
@@ -325,13 +328,11 @@ size_t RedisServer::submit(Time now) {
   now_ = now;
   handle_timeouts();
   const size_t saved_count = start_requests();
-  // The Raft node sends each answer back to the request's Endpoint. To tell the answers apart, we
-  // use different Endpoints:
-  // - kReadsEndpoint for all ReadIndexRequests.
-  // - kReadsEndpoint + 1 for the first session in the pool, + 2 for the second, and so on.
   pool_.take_sends([&](uint32_t session_index, ClientRequest&& request) {
-    owner_.on_redis_request({Endpoint(kReadsEndpoint.value() + 1 + session_index),
-                             endpoint_of(config_.node), std::move(request)});
+    // Give each session its own sender address. The Raft node replies to that address, so we can
+    // tell which session an answer belongs to.
+    const Endpoint sender(kReadsEndpoint.value() + 1 + session_index);
+    owner_.on_redis_request({sender, endpoint_of(config_.node), std::move(request)});
   });
   ask_for_read_index();
   return saved_count;
@@ -342,6 +343,8 @@ void RedisServer::ask_for_read_index() {
   if (asked || read_index_ || readers_.empty() || now_ < ask_again_at_) return;
   answer_by_ = now_ + kAnswerMax;
   asking_.swap(readers_);
+  // Send every ReadIndexRequest from the address kReadsEndpoint, so that its answer is easy to tell
+  // apart from other answers.
   owner_.on_redis_request(
       {kReadsEndpoint, endpoint_of(config_.node),
        ClientRequest{.request_id = ++question_, .operation = ReadIndexRequest{}}});
@@ -422,9 +425,9 @@ void RedisServer::after_execution(Connection& connection) {
   maybe_end(connection);
 }
 
-// Answers the waiting reads of the connections in `readers`, and removes these connections from the
-// list. If `failed` is true, the reads get an error, because this node could not confirm that it is
-// up to date.
+// Answers the waiting reads of the connections in `readers`, and removes each served connection
+// from that list. `failed` is true if this node could not confirm that its data is up to date. The
+// reads then get an error.
 void RedisServer::serve_readers(std::vector<uint32_t>& readers, bool failed) {
   size_t count = 0;
   // If answering takes too long, leave the rest for the next iteration of the event loop.

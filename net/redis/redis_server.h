@@ -65,8 +65,10 @@ struct RedisConfig {
   // The file with the users and the hashes of their passwords (net/redis/users.h). If empty, every
   // client may use all commands without a password.
   std::string users_file;
-  // Set this to enable TLS; the object must outlive the server. Clients must then use TLS, unless
-  // `allows_plain` is set. Without a `users_file`, each TLS client also needs its own certificate.
+  // Set this to enable TLS. The object must outlive the server.
+  //
+  // If no `users_file` is given, there are no passwords, so each TLS client must identify itself
+  // with a certificate.
   TlsCredentials* credentials = nullptr;
   bool allows_plain = false;  // if `credentials` is set: also accept connections without TLS
   // Limits how many sessions the clients of one IP address can open with TALLY.OPEN. If null, there
@@ -216,8 +218,9 @@ class RedisServer final : public FrontEnd {
     // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
     uint32_t first_slot = 0;
     size_t need = 0;  // `in` is incomplete until it has this many bytes; don't parse it before
-    // How many bytes of unexecuted input the connection had when it began to wait for the leader.
-    // Reads that arrive later must wait again, or they could return stale data.
+    // Before answering reads, this node asks the leader whether it is up to date. The answer covers
+    // only this many bytes of input, which had arrived beforehand. Later reads need a new check, or
+    // they could be stale.
     size_t read_bytes = 0;
     Time read_by;           // reads that have no read index by this time get an error
     Time moved_at;          // while `blocked` is true: when the client last read or sent data
@@ -226,8 +229,8 @@ class RedisServer final : public FrontEnd {
     // entry. There can be many, because a client need not wait for each reply. Always empty while
     // the client has a TALLY.* command in progress.
     RedisBundle bundle;
-    // One request to the node can contain the commands of several connections. While it is in
-    // progress, these connections form a linked list, in the order of their commands.
+    // The server can merge the commands of several connections into one Raft request. This points
+    // to the connection whose commands come next in that request, or is null for the last.
     Connection* next_in_request = nullptr;
     // The client's TALLY.* commands that are still in progress, oldest first. Each is sent to the
     // cluster separately, so that it can be retried separately.
@@ -251,9 +254,8 @@ class RedisServer final : public FrontEnd {
     kDone,  // the command was answered, or its execution has started
     kWait,  // nothing was done: the command must wait, and be tried again later
   };
-  // A read such as GET may be answered only after this node has checked with the leader that it is
-  // up to date. This struct tells execute_all() whether that check has succeeded, and which of the
-  // client's reads it covers.
+  // Before answering reads such as GET, a node asks the leader whether the node's data is current.
+  // This struct holds the result of that check for one client.
   struct Allowance {
     // Only the reads in the first `read_bytes` bytes of the client's input may be answered. Later
     // reads may have arrived after this node checked with the leader, so they could miss recent

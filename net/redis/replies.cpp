@@ -83,8 +83,8 @@ void RedisServer::flush_one(Connection& connection) {
   connection.blocked = connection.has_replies();
   update_watch(connection);
   settle_memory(connection);
-  // The server stops executing a client's commands while too many replies are unsent. The loop
-  // above may have sent some replies, so resume the client if its next command is ready to run.
+  // This client may have been paused because its output buffer was full. Sending may have made
+  // room, so resume the client if its next command is ready.
   const bool waits = connection.reads || connection.is_busy();
   const bool has_command = !connection.in.empty() && connection.in.size() >= connection.need;
   if (!waits && has_command) resume(connection);

@@ -13,8 +13,8 @@ constexpr uint64_t kOperationsPerSession = kSessionWindow - 1;
 // would soon have to wait. So the pool prefers sessions that are at most half full.
 constexpr uint64_t kRoomyCount = kOperationsPerSession / 2;
 
-// A session resends a request that has no answer after this time. The request or its answer can get
-// lost between this node and the leader.
+// If the leader does not answer a request within this time, the request is sent again. The request
+// or its answer may have been lost.
 constexpr Duration kAttemptTimeout = std::chrono::seconds(1);
 
 }  // namespace

@@ -43,12 +43,11 @@ class SessionPool {
   bool has_room(uint32_t session_index) const {
     return sessions_[session_index].client->has_room();
   }
-  // Starts an operation in a session of this pool. `session_index` is the index that choose()
-  // returned. When the operation has ended, dones() contains its result with the same
+  // Starts `operation` in the given session. Its result later appears in dones(), labelled with
   // `operation_id`.
   //
-  // Increments that must stay in order have to use the same session.
-  // REQUIRES: has_room(session_index).
+  // To keep increments in order, start them in the same session.
+  // REQUIRES: the session was picked by choose(), and has room for another operation.
   void start(Time now, uint32_t session_index, uint64_t operation_id, Client::Operation operation);
   void on_response(Time now, uint32_t session_index, const ClientResponse& response);
   // Handles all timeouts and retries that are due. Must be called at the time due() or soon after.
@@ -87,9 +86,8 @@ class SessionPool {
   };
   bool is_roomy(uint32_t session_index) const;
   size_t session_count_max() const;
-  // The pool keeps a summary of all its sessions: the finished operations, the earliest timeout,
-  // and which sessions have requests to send. This function updates that summary for the session
-  // with the index `session_index`. Call it after every change to that session.
+  // Must be called after every change to the given session, so that the pool learns of the
+  // session's new results, requests to send, and next timeout.
   void after(uint32_t session_index);
 
   SessionPoolConfig config_;

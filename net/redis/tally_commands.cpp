@@ -125,8 +125,8 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     return std::string(kNotAnInteger);
   }
   if (increments) {
-    // Have the cluster remember which counter this increment was for, as a hash of the name.
-    // TALLY.OUTCOME can then reject a query that names a different counter.
+    // With a session, a client can later look up this increment by its sequence number. Store a
+    // hash of the counter's name, so that a lookup with the wrong name can be rejected.
     increment.wants_name_hash = session.has_value();
     execute.command = increment_command(increment);
   } else if (increment.lower || increment.upper) {
@@ -147,12 +147,11 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     execute.identity = keyed;
     return {};
   }
-  // The option FIRST is required for increments in a session, because each one makes the cluster
-  // store an answer for retries. For other commands, it defaults to 1.
-  // - FIRST 7 means "I have received answers 1 to 6, so delete them".
-  // - FIRST 1 means "delete nothing".
+  // With the option "FIRST 7", a client says "I have received answers 1 to 6", so the cluster can
+  // stop storing them for retries. Only increments require this option. The default, 1, deletes
+  // nothing.
   if (!increments && !first) first = 1;
-  // An increment without FIRST is a syntax error, because the stored answers would pile up.
+  // An increment without FIRST is rejected, because the cluster would have to keep every answer.
   if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
   if (*first < 1 || *sequence < *first) {
     return "ERR FIRST is 1 or more, and SEQ is FIRST or more: FIRST is the lowest SEQ that you "
@@ -326,8 +325,8 @@ void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
   const Client::Done& done = *slot.done;
   const bool applied = done.outcome == Outcome::kOk;
   const bool refused = done.reason == Reason::kRefused;
-  // A client can ask about an increment by idempotency key or by sequence number. The server sets
-  // `name_hash` only in the second case. So 0 means that the client asked by key.
+  // True if the client identified the increment by its idempotency key. The server leaves
+  // `name_hash` at 0 for such lookups.
   const bool by_key = slot.name_hash == 0;
   if (done.reason == Reason::kExpired) {
     return fail(connection, by_key ? kKeyExpired : kSessionExpired);
@@ -345,12 +344,10 @@ void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
     return fail(connection, kOtherCounter);
   }
   put_array(connection.out, 3);
-  // The cluster forgets idempotency keys after a while. So for an unknown key, the server can only
-  // say "not_found", and cannot promise "never_applied".
-  put_bulk(connection.out, applied   ? "applied"
-                           : refused ? "refused"
-                           : by_key  ? "not_found"
-                                     : "never_applied");
+  // If an idempotency key is unknown, its increment may still have been applied long ago, because
+  // keys expire. So reply "not_found" rather than "never_applied".
+  const char* no_result = by_key ? "not_found" : "never_applied";
+  put_bulk(connection.out, applied ? "applied" : refused ? "refused" : no_result);
   if (applied) {
     put_integer(connection.out, answer.value);
   } else {

@@ -14,11 +14,11 @@ constexpr Duration kGatherMax = std::chrono::milliseconds(2);
 // these requests, to write them to disk together. It skips the wait if it has answered more clients
 // than this, because that would take too long.
 constexpr size_t kAnsweredMax = 24;
-// After a commit, the leader waits for as many requests as it has just committed, to write them to
-// disk together. If it fails to get that many 8 times in a row, it mostly stops waiting.
+// The leader waits for extra requests to fill a batch. If too few arrive this many times in a row,
+// it skips most future waits.
 constexpr uint64_t kMissedMax = 8;
-// Even when waiting for more requests has proved useless, the leader still tries one wait in 64, in
-// case the load has changed.
+// The leader stops waiting for larger batches if that does not help. But it tries again on every
+// 64th batch, because the load may have changed.
 constexpr uint64_t kSkippedMax = 64;
 
 }  // namespace
@@ -40,19 +40,22 @@ void Batching::on_turn(const Turn& turn) {
   }
   deaf_until_ = Time::min();
   const Time batch_began = std::exchange(batch_began_, kNever);
-  // Do not wait for more requests if no batch was just committed, or if it had only one command. A
-  // lone client gains nothing from batching.
-  if (batch_began == kNever || applied_count < 2) return;
+  // The leader waits for more requests only right after it has committed a batch.
+  const bool just_committed = batch_began != kNever;
+  if (!just_committed) return;
+  // A batch with only one command suggests that there is only one client. Waiting for more requests
+  // would just slow that client down.
+  if (applied_count < 2) return;
   if (turn.answered_count == 0 || turn.answered_count > kAnsweredMax || !should_wait()) return;
+  // Wait for as many new requests as were just committed, so that they can share one disk write.
   wanted_ = applied_count;
   keeps_until_ = turn.ended + std::min(turn.began - batch_began, kGatherMax);
 }
 
 bool Batching::should_wait() {
   if (missed_count_ < kMissedMax) return true;
-  // After a commit, the leader normally waits briefly for more requests, to write them to disk
-  // together. Lately, too few have arrived each time. So skip the wait, except for an occasional
-  // try to see whether that has changed.
+  // Waiting for more requests before a disk write has not paid off lately. Skip most waits, but
+  // allow one now and then in case the load has changed.
   if (++skipped_count_ < kSkippedMax) return false;
   skipped_count_ = 0;
   return true;

@@ -73,8 +73,11 @@ struct ServerOptions : NodeLimits {
   // A node with a higher priority takes over leadership from a node with a lower priority, as soon
   // as its log has caught up with the log of the leader.
   uint64_t priority = 1;
-  // A lease lets the leader answer reads without asking its followers. The leader uses only half of
-  // this time; the rest is a margin for inexact clocks. 0 turns leases off.
+  // The length of the leader's lease. 0 turns leases off.
+  //
+  // During the first half of a lease, the leader answers reads without asking its followers. The
+  // second half is a safety margin for inexact clocks.
+  //
   // Warning: a badly wrong clock can cause stale reads (see RaftConfig::lease).
   Duration lease = Duration(0);
   // The whole cluster has room for 100,000 sessions, and a single IP address must not use them all

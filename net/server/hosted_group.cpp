@@ -26,9 +26,8 @@ constexpr Duration kTellProgress = std::chrono::seconds(1);
 // A log can lose entries, for example when an old backup is restored. To detect this, each node
 // keeps track of how far every node's log has grown. It saves these numbers at least this often.
 constexpr Duration kStoreBatches = std::chrono::minutes(10);
-// Peers regularly report how many log writes they have made. This node saves the reports to disk
-// when a peer connects or disconnects. It first waits this long, so that a new peer has time to
-// send its first report.
+// Soon after a peer connects or disconnects, this node saves how far each peer's log has grown. It
+// waits this long before saving, so that a new peer has time to report.
 constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
@@ -125,9 +124,10 @@ bool has_several_operations(const ClientRequest& request) {
   if (command == nullptr) return false;
   std::string_view rest = command->view();
   Increment first;
-  // An empty or malformed command is not this function's concern. The node will reject it later,
-  // with the right error message.
-  if (rest.empty() || !take_operation(rest, first)) return false;
+  const bool is_malformed = rest.empty() || !take_operation(rest, first);
+  // A malformed command needs no handling here, because the node rejects it later with the right
+  // error message.
+  if (is_malformed) return false;
   return !rest.empty();  // take_operation() has removed the first operation
 }
 
@@ -421,9 +421,12 @@ std::string HostedGroup::step(Time at) {
     kept_.clear();
   }
   node_->wake();
-  // Small disk writes finish immediately, in the page cache. Tell the node now, so that it can
-  // start its sync. Then make the node run again without delay, because it may have more to write.
-  if (disk_->deliver()) node_deadline_ = std::min(node_deadline_, at);
+  // Small disk writes finish immediately. Report their completion to the node now, so that it can
+  // start syncing them.
+  const bool disk_finished = disk_->deliver();
+  // After a disk operation finishes, the node may have more to write. Set its deadline to now, so
+  // that it runs again immediately.
+  if (disk_finished) node_deadline_ = std::min(node_deadline_, at);
   if (!node_->running()) return fmt::format("the node stops: {}", node_->message());
   const std::string error = after_step();
   if (!error.empty()) return error;
@@ -737,10 +740,12 @@ void HostedGroup::on_status_request(net::Status& status) {
     out.clear_directory_id();
   }
   status.set_changing_members(raft.is_changing_members());
-  // Reveal the data directory's id only while this node is waiting to join the group. The operator
-  // needs this id to add the node. has_joined() alone is not enough: just after a restart, it can
-  // be false for a long-time member.
-  if (!raft.has_joined() && node_file_.waits()) status.set_new_directory_id(identity_.directory_id);
+  // Just after a restart, Raft may not know yet that this node joined long ago. So check the member
+  // list saved on disk as well.
+  const bool is_joining = !raft.has_joined() && node_file_.waits();
+  // The operator needs the data directory's id to add this node to the group. At all other times,
+  // keep the id secret.
+  if (is_joining) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());
   status.set_term(raft.term().value());

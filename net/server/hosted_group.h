@@ -60,8 +60,8 @@ class HostedGroup final : private Clock,
   std::string start_redis();
   std::string start_records();
   std::string start_node();
-  // Undoes a failed first start, so that the operator can retry with other options. Does nothing if
-  // the node has run, or if a peer may already know the id of its data directory.
+  // Deletes the identity file that a failed first start has created, so that the operator can retry
+  // with other options. Keeps the file if a log or a peer may already depend on it.
   void undo_first_start();
 
   // Returns the next time at which this group has work to do. If `hears_clients` is false, the
@@ -71,9 +71,10 @@ class HostedGroup final : private Clock,
   // Lets the Raft node handle its new messages, finished disk operations and timeouts, if there are
   // any. `had_events` is true if any file descriptor was ready in this iteration of the event loop.
   void begin_turn(Time at, bool had_events);
-  // Ends an iteration of the event loop by sending the replies to Redis and HTTP clients.
-  // `heard_clients` is true if the server was reading from clients in this iteration.
-  // REQUIRES: Port::flush() was called first, and `answered` is its result.
+  // Sends the pending replies to Redis and HTTP clients. Call this at the end of each event loop
+  // iteration. `heard_clients` is true if the server read from client sockets in this iteration.
+  // `answered` is the number of connections to which Port::flush() has just sent answers.
+  // REQUIRES: Port::flush() was called first.
   void end_turn(Time at, bool heard_clients, size_t answered);
   Time deaf_until() const { return batching_.deaf_until(); }
   // Returns an error message if the group cannot continue, and otherwise an empty string. After an

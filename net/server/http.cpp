@@ -164,9 +164,8 @@ class HttpServer::Client final : private Watcher {
       return end();
     }
     answer_ = {};
-    // The client may have sent its next request already, and we may have read it into `received_`.
-    // Waiting for more input (EPOLLIN) could then hang forever. So wait for EPOLLOUT, which
-    // normally fires immediately.
+    // If `received_` already holds the next request, EPOLLIN may never fire. Use EPOLLOUT instead,
+    // just to be called again right away and handle that request.
     watch(received_.empty() ? EPOLLIN : EPOLLOUT);
   }
 

@@ -96,8 +96,8 @@ class Metrics {
     LatencyHistogram latency;   // for each command: the time from the proposal to this stage
     std::deque<Batch> waiting;  // batches that have not reached this stage yet, oldest first
   };
-  // Records that all log entries up to `index` have reached `stage`, such as "committed". Adds the
-  // time since they were proposed to the stage's histogram.
+  // Call this when the log entries up to `index` have reached a stage, such as "committed". Records
+  // how long each entry took from its proposal to that stage.
   static void advance(Stage& stage, LogIndex index, Time now);
   std::vector<prometheus::MetricFamily> collect(const net::Status& status) const;
   std::array<Stage*, 5> stages() {

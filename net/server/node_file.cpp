@@ -240,8 +240,8 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
 }
 
 std::string NodeFile::see_batch(uint64_t batch) {
-  // A node that has lost its log looks just like a node that never had one. To tell them apart,
-  // this file records that a log exists. So save the file right after the first write to the log.
+  // After the first log write, record on disk right away that a log exists. Otherwise, a node that
+  // lost its log would look like one that never had a log.
   const bool first = content_.batch() == 0 && batch > 0;
   if (!first) {
     content_.set_batch(std::max(content_.batch(), batch));

@@ -108,15 +108,14 @@ class NodeFile {
     uint64_t number = 0;  // 0: no number is known
     std::string proof;    // the peer's signature, which shows that the number is not made up
   };
-  // Peers regularly report how far their logs have grown. Returns the latest report from the peer
-  // whose data directory has the id `directory_id`, or an empty report if there is none.
+  // Returns how many batches of log entries a peer has written, according to its latest report (0
+  // if there is none). `directory_id` identifies the peer's disk.
   PeerBatch peer_batch(uint64_t directory_id) const;
   // Peers regularly report the number of the last batch that they wrote to their log. This function
   // remembers such a report for the peer with this `directory_id`. It ignores unknown peers.
   void see_peer_batch(uint64_t directory_id, const PeerBatch& batch);
-  // Saves facts like "I have written 100 batches to my log, and peer 2 has written 90" to disk.
-  // They must survive a restart, so that we can notice if a log shrinks. Returns an error message,
-  // or an empty string on success.
+  // Saves how far our log and each peer's log have grown, so that we notice a shrunken log even
+  // after a restart. Returns an error message, or an empty string on success.
   std::string store_batches();
   // A non-blocking version of store_batches(). Does nothing if the previous write is still running.
   // If a write fails, the next call returns the error.
@@ -127,9 +126,10 @@ class NodeFile {
   // the number, and we would think that we had lost entries.
   // REQUIRES: exists()
   std::string prove_batch(uint64_t batch) const;
-  // A peer says "you once told me that you had made `batch` log writes", and shows our signature as
-  // `proof`. Returns true if the signature is real. Right after an upgrade from a release that did
-  // not sign, we believe the peer unless the number is impossibly large.
+  // Returns true if `proof` is our own signature for `batch`, a count of our log writes. This stops
+  // peers from making up counts.
+  //
+  // Just after an upgrade from a release without signatures, any realistic count is accepted.
   // REQUIRES: exists()
   bool is_proven(uint64_t batch, std::string_view proof) const;
 
@@ -141,9 +141,10 @@ class NodeFile {
   // Returns true if this node was started with --join and is not yet a voter, according to the
   // saved member list.
   bool waits() const;
-  // A peer that loses its disk comes back with a different `directory_id`. It has forgotten its
-  // votes, so it must not simply rejoin. Returns true if `peer` may connect (the rules are in
-  // core/raft/members.h).
+  // Returns true if `peer` may connect. A peer whose disk was wiped has forgotten its votes, so it
+  // is normally refused until the group adds it again (the rules are in core/raft/members.h).
+  // `directory_id` is the random id of the peer's data directory. It changes when the disk is
+  // wiped. `peer_was_added` is true if the peer is not one of the group's original members.
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
   // Remembers which data directory `peer` uses, so that we notice if its disk is later wiped. Does
   // nothing if we already know its directory, or if it joined the group later (`peer_was_added`).

@@ -21,15 +21,14 @@ namespace {
 // A starting node waits up to this long for answers from its peers. The answers reveal whether the
 // node's disk was wiped or restored from an old backup.
 constexpr Duration kAskPeersMax = std::chrono::seconds(2);
-// How long a disk sync may block the event loop. After that, a second thread takes over the loop,
-// so that heartbeats are not delayed. The timing is not exact: with a value of 10 ms, the takeover
-// happens after 10 to 20 ms.
+// How often a standby thread checks whether the event loop is stuck in a disk sync. If two checks
+// in a row find the same sync, the standby thread runs the loop, so that heartbeats continue.
 constexpr Duration kSyncPatience = std::chrono::milliseconds(10);
 // If a sync on the thread of the event loop takes longer than this, the disk is considered slow.
 // Worker threads then execute all syncs for some time.
 constexpr Duration kQuickSync = std::chrono::milliseconds(1);
-// The event loop runs disk syncs itself only while the disk is fast. If a sync is slow and takes
-// time T, worker threads run all syncs for the next kSlowSyncFactor * T.
+// After a slow disk sync, the event loop hands all syncs to worker threads, for 10 times as long as
+// the slow sync took.
 constexpr int kSlowSyncFactor = 10;
 
 // Returns the address at which this node listens for peers and clients.
@@ -217,8 +216,8 @@ std::string Server::create_groups() {
     groups_.push_back(std::make_unique<HostedGroup>(process, option.name, directory,
                                                     make_machine(option.kind, machine_)));
     HostedGroup* group = groups_.back().get();
-    // Match --redis-group and --http-group by name. If we went by position, reordering --groups
-    // could silently send clients' writes to the wrong group.
+    // Select the Raft group for Redis or HTTP clients by name, not by position. Otherwise,
+    // reordering the list of groups could silently send writes to the wrong group.
     const auto is_chosen = [&](const std::string& name) {
       return options_.groups.empty() || option.name == name;
     };
@@ -370,8 +369,8 @@ bool Server::sync() {
     disk->release_sync();
     return true;
   }
-  // Mark the disk as slow in advance. If this sync hangs and another thread takes over the event
-  // loop, that thread will then avoid blocking on the disk.
+  // This sync might hang, and a standby thread would then run the event loop. Send further syncs to
+  // worker threads for now, so that the standby thread does not hang too.
   sync_here_from_ = begun + kSlowSyncFactor * 2 * kSyncPatience;
   if (!disk->sync_here(loop_threads_)) return false;
   // If this sync was quick, the event loop's thread may execute the next one, too. Otherwise, leave

@@ -78,9 +78,8 @@ class Server final : private Watcher {
   LoopThreads loop_threads_;
   int signal_fd_ = -1;
   uint64_t stop_count_ = 0;  // how many signals have asked the process to stop
-  // The event loop may run a disk sync itself only from this time on. After a slow sync, we move
-  // this time into the future. Worker threads then run the syncs for a while, so that a slow disk
-  // cannot block the loop.
+  // Until this time, all disk syncs run on worker threads. It is set after a slow sync, so that a
+  // slow disk cannot block the event loop.
   Time sync_here_from_;
   std::unique_ptr<Port> port_;
   std::vector<std::unique_ptr<HostedGroup>> groups_;

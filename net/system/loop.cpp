@@ -55,8 +55,8 @@ void Loop::forget(int fd, const Watcher& watcher) {
 }
 
 bool Loop::has_ready() const {
-  // Do not use epoll_wait() here. It reports an edge-triggered event only once, so the next turn()
-  // would miss that event.
+  // Use poll() to check for events without removing them. epoll_wait() would remove edge-triggered
+  // events before the loop could handle them.
   pollfd asked{.fd = epoll_, .events = POLLIN, .revents = 0};
   return poll(&asked, 1, 0) > 0;
 }

@@ -36,8 +36,8 @@ void LoopThreads::stand_by(std::unique_lock<std::mutex>& lock) {
   const bool was_away = away_;
   changed_.wait_for(lock, patience_, [&] { return ended_; });
   if (was_away && away_ && away_count_ == before) {
-    // The thread that runs the event loop has been stuck in a blocking call for too long. Take over
-    // the loop, so that the node keeps answering.
+    // The other thread has been stuck in a blocking call for too long. Make the current thread run
+    // the event loop instead, so that the node keeps answering.
     driver_ = std::this_thread::get_id();
     away_ = false;
   } else if (away_count_ == before) {

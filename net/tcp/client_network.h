@@ -67,8 +67,8 @@ class ClientNetwork final : private ConnectionOwner {
   // Returns an error message for people that says what is wrong with the connection to `node`.
   // Returns an empty string if the node has accepted the handshake.
   std::string describe(NodeId node) const;
-  // Returns true if `node` refused this client for a permanent reason, such as a wrong certificate.
-  // Always false once any node has accepted the client, because its settings are then right.
+  // Returns true if this client seems to be misconfigured: `node` has refused it permanently (for
+  // example, for a wrong certificate), and no node has ever accepted it.
   bool is_refused_by(NodeId node) const;
   // Returns the number of nodes for which is_refused_by() is true.
   size_t refusal_count() const;

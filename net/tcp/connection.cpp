@@ -396,8 +396,8 @@ void Connection::read_some() {
   const ssize_t received = stream_.receive(fd_, most, rest);
   const bool ended = received == 0 || (received < 0 && errno != EINTR && errno != EAGAIN);
   if (ended) return break_off(stream_.why_ended(received, "recv"));
-  // The connection is established once the TLS handshake ends. There is no received data to process
-  // yet, because we always send the first message.
+  // If the TLS handshake has just finished, the connection is ready. No data can have arrived yet,
+  // because the other side waits for our first message.
   if (!connected_ && !stream_.is_shaking_hands()) return on_established();
   if (rest.empty()) return;
   const bool in_place = in_.empty();

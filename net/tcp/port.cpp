@@ -74,8 +74,8 @@ Time Port::deadline() const {
 }
 
 void Port::prefer(const Connection& connection) {
-  // Give this peer's IP address priority in future TLS handshakes, so that a flood of clients
-  // cannot delay it. Trust only peers that were authenticated by TLS.
+  // If TLS has proven that this is a real peer, remember its IP address. Future TLS handshakes from
+  // that address then need not wait behind a flood of clients.
   if (connection.stream().has_tls()) config_.credentials->add_node_origin(connection.origin());
 }
 
@@ -110,8 +110,8 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
   Inbound* inbound = find_inbound(envelope.to.value());
   if (inbound == nullptr || !inbound->connection->is_open()) return;
   if (!inbound->dirty && !dirty_.empty()) {
-    // Answers usually come in the order A, A, A, B, B. So when we see the first answer for client
-    // B, we are probably done with client A. Find A's connection.
+    // The answers for one client usually come in a row. This answer is for a different client, so
+    // the previous client's answers are probably complete.
     const auto previous = inbound_.find(dirty_.back());
     // If at least kEarlyBytes of answers are queued on the `previous` connection, send them right
     // away. Its client can then work on them while the node answers other clients.
@@ -294,9 +294,8 @@ void Port::accept(int fd) {
 // number of them. Returns true if it can accept one more.
 bool Port::has_room_for_stranger(Time now) const {
   if (strangers_.size() < kStrangersMin + slots_.free_count()) return true;
-  // Too many connections are still in their handshake. We could close the oldest to make room, but
-  // it deserves a fair chance first. So check whether it has been open for at least
-  // kStrangerTimeMin.
+  // Too many connections are still in their handshake. Return true if the oldest has had enough
+  // time to finish, because we may then close it to make room.
   return now >= inbound_.at(*strangers_.begin()).greet_by - kHandshakeTimeout + kStrangerTimeMin;
 }
 
@@ -323,8 +322,8 @@ void Port::limit_member(NodeId member, uint64_t group_id) {
   Inbound* oldest = nullptr;
   for (auto& [endpoint, inbound] : inbound_) {
     if (!inbound.greeted || inbound.peer != member || !inbound.connection->is_open()) continue;
-    // Count only this Raft group's connections. Otherwise, an attacker could open many connections
-    // for this group, and make us close those of other groups.
+    // The connection limit applies to each Raft group separately, so that an attack on one group
+    // cannot make us close the connections of other groups.
     if (!inbound.senders.contains(group_id)) continue;
     ++count;
     if (oldest == nullptr || endpoint < oldest->connection->tag()) oldest = &inbound;
@@ -526,10 +525,11 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   slots_.touch(inbound.slot);
   const auto found = inbound.senders.find(group_id);
   const bool is_accepted = found != inbound.senders.end();
-  // A Raft group can stop accepting a peer while the peer's messages are still on their way.
-  // Closing the connection would also cut off the other groups that share it. So just drop the
-  // message.
-  if (!is_accepted && inbound.greeted && inbound.is_shared) return;
+  // One connection can carry the messages of several Raft groups.
+  const bool may_serve_other_groups = inbound.greeted && inbound.is_shared;
+  // Drop a late message from a peer that this Raft group no longer talks to. Keep the connection
+  // open, because other groups may still need it.
+  if (!is_accepted && may_serve_other_groups) return;
   const bool request = std::holds_alternative<ClientRequest>(envelope.message);
   const bool fits =
       is_accepted && envelope.to == endpoint_of(config_.node) &&

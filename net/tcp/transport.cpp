@@ -417,13 +417,14 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
 
 // Returns the time at which this node gives up its current attempt to connect to `peer`.
 Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
-  // Several Raft groups can share one connection, and each sends its own handshake. This group's
-  // handshake can be slow, because it may be queued behind another group's large messages. So if
-  // any group's handshake has succeeded, the connection works, and we wait without a limit.
-  if (link.ready || link.outbound->greeted) return kNever;
+  // The peer has accepted our handshake, so there is no attempt left to time out.
+  if (link.ready) return kNever;
+  // Never time out if another Raft group already uses this connection successfully. Our handshake
+  // may just be queued behind that group's large messages.
+  if (link.outbound->greeted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
-    // If this is the peer's only address, keep waiting for DNS. Otherwise, set a timeout, so that
-    // one bad address cannot block the others.
+    // Give up on a slow DNS lookup, so that we can try the peer's next address. If it has only one
+    // address, keep waiting.
     return addresses_of(peer).size() == 1 ? kNever
                                           : link.outbound->connection->begun_at() + kLookupTimeout;
   }
@@ -445,9 +446,12 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   may_be_known_ |= std::exchange(link.asked, false);
   // The time between the attempts doubles with each failure (exponential backoff).
   const uint64_t doublings = std::min<uint64_t>(link.failure_count, 10);
-  // Count the failure, so that we try the peer's next address. But stay on this address if we are
-  // about to retry it without TLS.
-  if (!was_ready && !link.plain_next) ++link.failure_count;
+  // If TLS has failed and we may fall back to plain TCP, the next attempt must use the same
+  // address.
+  const bool try_next_address = !was_ready && !link.plain_next;
+  // connect() uses failure_count as an index into the peer's addresses, so incrementing it selects
+  // the next address.
+  if (try_next_address) ++link.failure_count;
   const Duration interval = std::min(kRetryMin * (int64_t{1} << doublings), kRetryMax);
   // Each node shifts its retry times by a random offset, so that a restarted peer is not contacted
   // by all nodes at once.
@@ -494,8 +498,8 @@ net::Hello Transport::hello_to(const Peer& peer) const {
   hello.set_group(config_.group);
   hello.set_kind(config_.kind);
   hello.set_node_id(config_.identity.node_id.value());
-  // The directory id is a random number that serves as our password. Warning: without TLS, a fake
-  // peer could receive it and pose as us.
+  // Prove who we are by sending our data directory's random id, which outsiders cannot guess.
+  // Warning: without TLS, we might be sending it to an attacker, who could then impersonate us.
   hello.set_directory_id(config_.identity.directory_id);
   hello.set_wanted_node_id(peer.id.value());
   for (const uint64_t voter : voters_) hello.add_voters(voter);
@@ -528,8 +532,8 @@ void Transport::on_outbound_broken(Outbound& outbound, const std::string& why) {
   const TlsTrouble trouble = outbound.connection->tls_trouble();
   link.plain_next = port_.config().allows_plain && trouble != TlsTrouble::kNone;
   if (trouble != TlsTrouble::kNone) link.certificate_failed = trouble == TlsTrouble::kCertificate;
-  // `asked` means "we have asked the peer to accept us, so it may have stored our id". If TLS
-  // rejected a certificate, our request never reached the peer, so the flag must be false.
+  // A certificate error ends the connection before the peer can read our Hello message. So treat
+  // the Hello as never sent.
   if (trouble == TlsTrouble::kCertificate) link.asked = false;
   fail_link(peer, link, why);
 }
@@ -538,10 +542,12 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   const uint64_t known = node_file_.peer_directory_id(peer.id);
   if (reply.refusal() != net::REFUSAL_NONE) {
     net::Refusal refusal = reply.refusal();
-    // REFUSAL_LEFT_BEHIND means that the group has continued without this node, which must then
-    // shut down. An attacker could fake such a reply. So believe it only if it contains the peer's
-    // directory id, a random number that outsiders should not know.
-    if (refusal == net::REFUSAL_LEFT_BEHIND && (known == 0 || reply.directory_id() != known)) {
+    // Each node's data directory has a random id, which outsiders should not know. So we trust a
+    // reply that contains the id that we have stored for this peer.
+    const bool is_authentic = known != 0 && reply.directory_id() == known;
+    // REFUSAL_LEFT_BEHIND makes this node shut down, because the group has continued without it. Do
+    // not believe it if an attacker could have sent it.
+    if (refusal == net::REFUSAL_LEFT_BEHIND && !is_authentic) {
       refusal = net::REFUSAL_UNKNOWN_NODE;
     }
     link.asked = false;
@@ -570,10 +576,11 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     fail_link(peer, link, error);
     return;
   }
-  // We regularly tell each peer "my log has 100 writes", and sign that. In its reply, the peer
-  // repeats our last report. If our log now has only 90 writes, we have lost entries. Check our
-  // signature first, so that a lying peer cannot cause a false alarm.
+  // The peer tells us how many log writes we once reported to it. We signed that report, so check
+  // the signature in case the peer is lying.
   if (node_file_.is_proven(reply.known_batch(), reply.known_batch_proof())) {
+    // Remember the highest number of log writes that we are known to have made. If our log now has
+    // fewer, it has lost entries.
     known_batch_ = std::max(known_batch_, reply.known_batch());
   }
   Connection& connection = *link.outbound->connection;
@@ -610,13 +617,15 @@ size_t Transport::refusing_count() const {
 }
 
 bool Transport::may_be_known() const {
-  // Returns true if some peer may have stored the id of this node's data directory. A peer does so
-  // when it accepts our handshake. Unanswered handshakes (`asked`) count too, because the peer's
+  // A peer stores our id during the handshake. This flag is set once a handshake has succeeded, or
+  // a connection has failed while our handshake was unanswered.
+  if (may_be_known_) return true;
+  // A peer that has not answered our handshake may still have received it and stored our id. Its
   // answer may have been lost.
-  return may_be_known_ || std::any_of(peers_.begin(), peers_.end(), [](const Peer& peer) {
-           return std::any_of(std::begin(peer.lanes), std::end(peer.lanes),
-                              [](const Link& link) { return link.asked; });
-         });
+  const auto is_unanswered = [](const Link& link) { return link.asked; };
+  return std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {
+    return std::any_of(std::begin(peer.lanes), std::end(peer.lanes), is_unanswered);
+  });
 }
 
 bool Transport::has_tried_all() const {
@@ -638,9 +647,8 @@ std::string Transport::permission_error(const Sender& sender, NativeCommand comm
   return error;
 }
 
-// Sessions and idempotency keys are limited per IP address. Returns the client's IP address for
-// this purpose, or the special value 0 if the client is exempt. Only administrators with a
-// certificate are exempt.
+// Each IP address has a quota of sessions and idempotency keys. Returns the sender's address, or 0
+// ("no quota") for an administrator with a certificate.
 Origin Transport::limited_origin(const Sender& sender) {
   const Connection& connection = *sender.connection;
   const bool exempt = connection.stream().has_tls() && sender.permission == Permission::kAdminister;
@@ -667,9 +675,8 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
   return error;
 }
 
-// To recognize the answer to an "open session" request, begin_session() replaces the client's id
-// with a temporary one. If `answer` is such an answer, this function restores the client's id, and
-// updates the session count of the client's IP address.
+// If `answer` responds to an "open session" request, updates the session count of the client's IP
+// address, and addresses `answer` to that client.
 void Transport::finish_opening_session(Envelope& answer) {
   // `openings_` holds the unanswered requests to open a session.
   const auto opening = openings_.find(answer.to.value());
@@ -679,6 +686,8 @@ void Transport::finish_opening_session(Envelope& answer) {
   // count it.
   const bool opened = response->outcome == Outcome::kOk;
   config_.sessions->answer(opening->second.origin, opened ? response->index : LogIndex(0));
+  // begin_session() gave the request a temporary sender address, so that we could recognize the
+  // answer. Send the answer to the real client instead.
   answer.to = opening->second.client;
   openings_.erase(opening);
 }
@@ -791,9 +800,8 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
 }
 
 void Transport::on_frame(const Sender& sender, Envelope& envelope) {
-  // Suppose that node 3 was replaced by a new, empty node 3, but our member list still has the old
-  // one. The new node lacks the old one's log, so its answers must not count towards a quorum (see
-  // core/raft/replaced.h).
+  // A lost node's replacement reuses its id, but lacks its log. So the replacement must not count
+  // towards a quorum while our member list still has the old node (core/raft/replaced.h).
   const bool is_void = counts_for_quorum(envelope.message) &&
                        !lists_.is_listed(sender.peer, sender.directory_id, sender.was_added);
   if (is_void) return;

@@ -124,8 +124,10 @@ class TransportOwner {
 
 class Transport final : public Network, private PortUser {
  public:
-  // Registers the transport with `port`, which keeps a pointer to it. So do not use the port after
-  // destroying the transport. All arguments except `config` must outlive the transport.
+  // Creates a transport and registers it with `port`.
+  // REQUIRES: `port`, `node_file` and `owner` outlive the transport.
+  // REQUIRES: `port` is not used after the transport is destroyed, because it keeps a pointer to
+  // the transport.
   Transport(Port& port, const TransportConfig& config, NodeFile& node_file, TransportOwner& owner);
 
   // Replaces the list of the nodes in the group. The transport connects to new nodes, and closes
@@ -149,8 +151,8 @@ class Transport final : public Network, private PortUser {
   // Tells all peers the number of this node's latest log write. If this node is ever restored from
   // an old backup, they can then warn it that writes are missing.
   void tell_progress(uint64_t batch);
-  // Each write to our log (a batch) has a number. Returns the highest such number that a peer
-  // remembers, or 0 if unknown. If our log ends before that batch, it has lost data.
+  // Returns how many log writes (batches) this node has made according to its peers, or 0 if
+  // unknown. If the log has fewer, it has lost data.
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.
@@ -161,9 +163,8 @@ class Transport final : public Network, private PortUser {
   // Returns how many peers refuse to talk to this node, for example because of a wrong cluster
   // name. Peers that are merely busy do not count.
   size_t refusing_count() const;
-  // Returns true if a peer may already know the random id that identifies this node's data
-  // directory. In that case, keep the id. If it changed, the peer would conclude that this node's
-  // disk was wiped, and refuse its connections.
+  // Returns true if a peer may already know this node's data directory. If so, do not delete and
+  // recreate the directory: the peer would think that our disk was wiped, and refuse us.
   bool may_be_known() const;
   // Returns the newest protocol version that all members of the group understand. The leader must
   // not write log entries that need a newer version. A member that this node has not reached yet is
@@ -278,8 +279,8 @@ class Transport final : public Network, private PortUser {
     Endpoint client;
     Origin origin;
   };
-  // The requests to open a session that are still waiting for an answer. Each request gets a unique
-  // id, which is its key here. The answer comes back addressed to that id.
+  // The "open session" requests that have not been answered yet. The key is a unique id that
+  // appears in both the request and its answer.
   std::unordered_map<uint64_t, Opening> openings_;
   bool may_be_known_ = false;
   uint64_t known_batch_ = 0;

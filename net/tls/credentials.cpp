@@ -19,8 +19,8 @@ namespace tally {
 namespace {
 
 constexpr Duration kHandshakeTimePerTurn = std::chrono::milliseconds(3);
-// How many addresses add_node_origin() remembers at most. A limit is needed because nodes may keep
-// changing their IP addresses, as in Kubernetes.
+// We remember up to this many IP addresses of other nodes, to give their TLS handshakes priority.
+// Without a limit, the list could grow forever where addresses keep changing, as in Kubernetes.
 constexpr size_t kNodeOriginsMax = 64;
 // Allow only fast TLS key exchange algorithms, so that an attacker cannot overload us with slow
 // ones. All TLS 1.3 programs support P-256 (RFC 8446, section 9.1).

@@ -99,7 +99,8 @@ class Judge {
     options_.on_progress(op_count - std::min(op_count, budget.reported_op_count()), 0);
   }
 
-  // Combines the verdicts on `counters` into result_. Returns false if a counter has a violation.
+  // Each counter's history is checked separately. This function merges the results for `counters`
+  // into the overall result. Returns false if any of them is not linearizable.
   bool sum_up(const std::vector<size_t>& counters) {
     for (size_t counter : counters) {
       Part& part = parts_[counter];

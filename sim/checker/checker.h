@@ -75,9 +75,8 @@ struct CheckResult {
   // an impossible value. Each operation is given by its index in the history (the list of all
   // recorded operations).
   std::vector<size_t> culprits;
-  // True if the answers to the operations in `culprits` are enough to prove the violation. The
-  // other operations still count, but with unknown results: each may or may not have taken effect.
-  // False if `culprits` only shows where the checker noticed the violation.
+  // True if `culprits` is a complete proof: the violation would remain even if all other operations
+  // had timed out. False if `culprits` only shows where the checker noticed the problem.
   bool culprits_contradict = false;
   // The proof of a kOk verdict: replaying these operations in this order reproduces every answer.
   // Empty for other verdicts.

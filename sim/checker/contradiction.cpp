@@ -56,8 +56,8 @@ class ContradictionFinder {
   }
 
  private:
-  // Returns true if it can prove that the operations in `kept` contradict each other, such as two
-  // increments by 1 that both returned 5 on a counter that only grows.
+  // Returns true if the operations in `kept` provably contradict each other. For example, on a
+  // counter that only grows, two increments by 1 cannot both return 5.
   // REQUIRES: `kept` is sorted.
   bool contradict(const std::vector<uint32_t>& kept) {
     if (kept.empty() || states_left_ == 0) return false;
@@ -96,10 +96,8 @@ class ContradictionFinder {
     states_left_ -= std::min(states_left_, cost);
   }
 
-  // We want to know whether the operations in `kept` are enough to cause a violation. So this
-  // function copies the history to weaker_, and erases the results of all other operations. Reads
-  // and rejected increments do not change the counter, so without a result, they are simply
-  // dropped.
+  // Copies the history into weaker_, but with results only for the operations in `kept`. This lets
+  // the caller test whether those results alone cause a violation.
   void weaken(const std::vector<uint32_t>& kept) {
     weaker_.clear();
     weaker_.history = ops_.history;
@@ -115,14 +113,15 @@ class ContradictionFinder {
       ret_max = std::max(ret_max, op.ret);
       note_sign(op.is_increment(), op.post > op.pre);
     }
+    // Rejected increments, like reads, do not change the counter. So we can simply leave them out
+    // unless they are in `kept`.
     for (const Rejected& op : ops_.rejected) {
       if (!is_kept(op.index)) continue;
       weaker_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // We want to ignore the results of all operations that the caller did not select. But if we
-    // dropped a successful increment, a later read that saw it would look wrong. So copy such
-    // increments as if they had timed out: they may or may not have happened.
+    // Add the successful increments that are not in `kept` as if they had timed out. Leaving them
+    // out would make a read that saw their effect look wrong.
     for (const Completed& op : ops_.completed) {
       // The operations that we are checking had all finished by the time `ret_max`. An increment
       // that started later cannot have affected them, so skip it.

@@ -85,8 +85,8 @@ std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
   return deltas;
 }
 
-// Implements fill_chain(): finds the unanswered increments that explain each jump in a counter's
-// value. If one read returns 5 and the next returns 8, such increments must have added 3.
+// Works out which timed-out increments actually took effect. For example, if a counter went from 5
+// to 8 without a successful increment, timed-out increments must have added 3.
 class ChainFiller {
  public:
   ChainFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
@@ -139,8 +139,8 @@ class ChainFiller {
 
   uint32_t* used_by(uint32_t node) { return used_.data() + size_t{node} * levels_.size(); }
 
-  // Makes all increments that were invoked by the time `limit` available for use. An increment
-  // cannot take effect before it is invoked.
+  // Marks every increment that was invoked at or before the time `limit` as one that may have taken
+  // effect. An increment cannot take effect before it is invoked.
   void release(int64_t limit) {
     while (released_ < pool_.size() && pool_[released_].invoke <= limit) {
       ++level_of(pool_[released_].delta).released_count;
@@ -161,9 +161,8 @@ class ChainFiller {
     // exists and lies between the same two successful operations (it has the same `item`). The next
     // requirement then asks for at least the same value.
     if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
-    // The increments that meet stages_[s + 1] must also be early enough for stages_[s]. This is
-    // certain if no increment was invoked between the two time limits. pool_[released_] is the
-    // first increment that was invoked after the limit of stages_[s].
+    // Return true if no increment was invoked between the deadlines of this stage and the next.
+    // Both stages then choose from the same increments.
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
   }
 
@@ -195,9 +194,9 @@ class ChainFiller {
     return true;
   }
 
-  // Looks for unanswered increments that add up to exactly `amount`, and records them as a possible
-  // solution. Finding none is not an error. Returns false only if the checker has run out of steps
-  // or memory.
+  // Tries to raise the counter by exactly `amount`, using increments that timed out. If that works,
+  // adds the result to the search tree.
+  // Returns false only if the checker has run out of steps or memory.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
     if (!budget_.spend() || !budget_.make_room(used_, levels_.size()) ||
         !budget_.make_room(nodes_, 1)) {
@@ -240,11 +239,12 @@ class ChainFiller {
   // that is at least as good. Removes any worse solutions.
   // REQUIRES: all these solutions reach the same counter value.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
+    // The loop never both removes an element and returns early. That would mean that one element of
+    // `others` is worse than another, and we never store such elements.
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
-      // It is safe to return in mid-loop, because nothing has been removed yet. A solution worse
-      // than `candidate` would also be worse than `other`, so it cannot be in the list.
+      // Reject `candidate` if `other` is at least as good.
       if (leaves_finer(other, candidate)) return false;
       // Remove the solutions that are worse than `candidate`.
       if (!leaves_finer(candidate, other)) others[kept++] = other;
@@ -309,9 +309,8 @@ class ChainFiller {
   // The leaves of the search tree that are still worth exploring, as indexes into nodes_. The next
   // step of the search continues from each of them.
   std::vector<uint32_t> frontier_;
-  // The partial solutions that were just found, grouped by the counter value that they reach. For
-  // example, {8: [3, 4]} means that nodes_[3] and nodes_[4] both reach 8. The values are stored in
-  // unsigned form, as "heights" (see fill.h).
+  // The newest nodes of the search tree, grouped by the counter value that they reach. The key is
+  // that value, converted to unsigned (a "height", see fill.h).
   std::map<uint64_t, std::vector<uint32_t>> by_height_;
 };
 

@@ -75,9 +75,9 @@ struct Filling {
 
 // Says where fill_chain() or fill_any() failed.
 struct FillFailure {
-  // The index in `stages` of the counter increase that the search failed to explain. If the result
-  // is kViolation, no choice of increments can explain this increase together with all earlier
-  // ones.
+  // The search looks for increments that add up to each jump in the counter's value. This is the
+  // index in `stages` of the jump where it failed. With kViolation, no choice of increments can
+  // explain both this jump and all earlier ones.
   uint32_t stage = 0;
 };
 

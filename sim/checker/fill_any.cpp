@@ -95,9 +95,8 @@ struct Part {
 // 1 + 1.
 using Choice = std::vector<Part>;
 
-// One level of the backtracking search. Suppose that a counter rose by 12, but no client was told
-// that its increment had succeeded. Then unanswered increments must have added the 12, perhaps as
-// 10 + 2 or as 6 + 6. A Frame holds these alternatives, and marks the one being tried.
+// When a counter jumps by 12, the checker must guess which unanswered increments caused the jump:
+// perhaps 10 + 2, or 6 + 6. A Frame stores these guesses for backtracking.
 struct Frame {
   // Several combinations of increments may have the right sum, such as 10 + 2 and 6 + 6 for 12. The
   // search tries the combinations in this list one after another.
@@ -183,11 +182,11 @@ class AnyFiller {
     frames_.pop_back();
   }
 
-  // Runs one search with the limits in `pass`. Returns:
-  // - kOk if it finds a solution, which is then in frames_.
-  // - kViolation if none exists.
-  // - kNotApplicable if it needs higher limits.
-  // - kUndecided if the checker runs out of steps or memory.
+  // Searches for increments that explain every jump in the counter's value. Returns:
+  // - kOk if it found them. They are then in frames_.
+  // - kViolation if there are none.
+  // - kNotApplicable if the limits in `pass` were too low to tell.
+  // - kUndecided if the checker ran out of steps or memory.
   Answer run_pass(const Pass& pass) {
     reset();
     size_t dead_end_count = 0;
@@ -244,11 +243,8 @@ class AnyFiller {
     }
   }
 
-  // The top frame of the search's stack lists the choices to try. This function undoes the current
-  // choice and applies the next one. Returns:
-  // - true if there was another choice.
-  // - false if there was none. The frame is then popped.
-  // - nullopt if the checker ran out of steps or memory.
+  // Undoes the backtracking search's latest guess, and tries the next alternative. Returns false if
+  // none is left, or nullopt if the checker ran out of steps or memory.
   std::optional<bool> advance() {
     Frame& frame = frames_.back();
     if (frame.next > 0) take_back(frame.choices[frame.next - 1]);
@@ -262,6 +258,8 @@ class AnyFiller {
       apply(frame.choices[frame.next++]);
       return true;
     }
+    // All alternatives at this level of the search have failed. Remember the dead end, and go back
+    // to the previous level.
     remember_dead_end();
     while (released_ > frame.released_before) {
       --classes_[class_of(pool_[--released_].delta)].released_count;
@@ -302,7 +300,7 @@ class AnyFiller {
     return counts;
   }
 
-  // Stores `choice` in the current frame, so that the search can try it later. Returns false if the
+  // Saves `choice`, a combination of increments, for the search to try later. Returns false if the
   // checker has reached its memory limit.
   bool add_choice(const Choice& choice) {
     Frame& frame = frames_.back();
@@ -354,8 +352,8 @@ class AnyFiller {
     if (!budget_.spend(1 + list_available_deltas(amount) / kClassesPerState)) return std::nullopt;
     // The part of `amount` that is still missing.
     uint64_t rest = choice.empty() ? amount : 0;
-    // The current position in the list of increment sizes. The list is sorted largest first, so the
-    // loop below starts with the largest.
+    // An index into available_deltas_. The loop below walks through that list, from the largest
+    // increment to the smallest.
     size_t at = 0;
     bool back = !choice.empty();
     // Collect increments, largest first, until they add up to `amount`.
@@ -377,11 +375,12 @@ class AnyFiller {
     // The loop above may have made the vector `choice` larger. Its memory counts towards the
     // checker's memory limit.
     const uint64_t bytes = choice.capacity() * sizeof(Part);
-    // Reserve more memory if the vector has outgrown our reservation, and give up if the memory
-    // limit does not allow that. The reservation covers only the vector or the frame's fixed
-    // overhead, whichever is larger. That is at least half of their sum, which is accurate enough.
+    // If we need more bytes than we have reserved, reserve the difference. Give up if that would
+    // exceed the memory limit.
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
+      // This count leaves out the frame's fixed overhead. That is accurate enough, because the
+      // overhead is smaller than `bytes`.
       frame.held_bytes = bytes;
     }
     return true;
@@ -438,9 +437,8 @@ class AnyFiller {
     return end;
   }
 
-  // The search wants to split `amount` into smaller increments, such as 12 into 10 + 2. This
-  // function stores the sizes worth trying in candidates_, largest first. It returns the maximum
-  // number of terms in such a sum, or 0 if there are no candidates.
+  // Fills candidates_ with the increment sizes that may help add up to `amount`, largest first.
+  // Returns the most increments that such a sum can contain, or 0 if there are no candidates.
   uint64_t list_candidates(const Pass& pass, uint64_t amount) {
     candidates_.clear();
     // Trying all increments would take too long if there are many, so consider only the latest
@@ -455,17 +453,18 @@ class AnyFiller {
     } else {
       for (size_t c = class_of(amount); c-- > 0;) candidates_.push_back(static_cast<uint32_t>(c));
     }
-    uint64_t left_count = 0;
+    uint64_t candidate_count = 0;
     size_t kept = 0;
     for (uint32_t c : candidates_) {
       if (classes_[c].delta >= amount || classes_[c].left() == 0) continue;
-      left_count += classes_[c].left();
+      candidate_count += classes_[c].left();
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
-    // Return an upper bound on the number of terms in a sum. The + 1 is for the last term, which
-    // may be an older increment that `left_count` does not include.
-    return kept == 0 ? 0 : left_count + 1;
+    if (kept == 0) return 0;
+    // At most, the search can add up all candidate increments plus one more, because the last
+    // increment that it picks need not be a candidate.
+    return candidate_count + 1;
   }
 
   // Lists the ways to fill the current gap (jump in the counter's value) that begin with the
@@ -500,10 +499,12 @@ class AnyFiller {
       const uint32_t c = candidates_[i];
       const Class& cls = classes_[c];
       if (cls.delta >= amount || cls.left() <= taken_of(c)) continue;
-      // We need `size` numbers that add up to `amount`, so the largest must be at least the
-      // average. We try the deltas from largest to smallest, so stop once they fall below the
-      // average. The test divides instead of multiplying, to avoid an overflow.
-      if (cls.delta <= (amount - 1) / size) break;
+      // This increment would be the largest of the `size` that we still need. So it is too small if
+      // `cls.delta * size < amount`. The test divides, because the multiplication could overflow.
+      const bool too_small = cls.delta <= (amount - 1) / size;
+      // The loop tries the largest increments first. So once an increment is too small, all
+      // remaining ones are too small as well.
+      if (too_small) break;
       choice_.push_back({c, 1});
       const bool within = extend(pass, size - 1, amount - cls.delta, i);
       choice_.pop_back();
@@ -523,18 +524,17 @@ class AnyFiller {
                                                [&](const Part& part) { return part.cls == c; }));
   }
 
-  // Suppose that the counter went up by 3, but every increment that could have caused this adds 2.
-  // No subset fits, so the history is wrong, and this function returns false. If in doubt, it
-  // returns true.
+  // Checks whether some of the unanswered increments can add up to the counter's rise at `stage`.
+  // Returns false only if that is certainly impossible, which proves the history wrong.
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
-    // Count the increments that were sent early enough to contribute to `amount`, with one count
-    // per delta. To prove that no combination adds up to `amount`, we must not miss any. So include
-    // even those that may be needed elsewhere in the history. Counting too many never makes us
-    // reject a correct history.
+    // For each increment size, count the increments that were sent early enough to have caused the
+    // counter's rise.
     std::vector<uint64_t> counts(classes_.size(), 0);
     for (const PoolOp& op : pool_) {
       if (op.invoke > stages_[stage].limit) break;
+      // Count this increment even if it may be needed elsewhere in the history. Counting too few
+      // could make us reject a correct history, but counting too many cannot.
       if (op.delta <= amount) ++counts[class_of(op.delta)];
     }
     std::vector<uint64_t> summands;
@@ -556,12 +556,13 @@ class AnyFiller {
     const uint64_t bit_count = amount / divisor + 1;
     const uint64_t word_count = bit_count / 64 + 1;
     if (word_count > kSubsetWorkMax / summands.size()) return true;
-    // `sums` is a bit set that records which sums the increments can add up to. To keep it small,
-    // it counts in units of the deltas' greatest common divisor. For example, if the deltas are 10
-    // and 15, the bits stand for the sums 0, 5, 10, 15 and so on.
+    // A bit set that records which totals we can get by adding up some of the increments. At first,
+    // only the total 0 is possible.
     std::vector<uint64_t> sums(word_count, 0);
     sums[0] = 1;
     for (const uint64_t summand : summands) {
+      // Every possible sum is a multiple of `divisor`. So to save memory, bit i of `sums` stands
+      // for the sum i * divisor.
       const uint64_t shift = summand / divisor;
       const size_t words = static_cast<size_t>(shift / 64);
       const uint32_t bits = static_cast<uint32_t>(shift % 64);
@@ -600,9 +601,8 @@ class AnyFiller {
   // The stack of the backtracking search. Each frame holds one guess, so that the search can go
   // back and try another if the guess was wrong.
   std::vector<Frame> frames_;
-  // The search can reach the same state by different paths. If it failed there once, it would fail
-  // again, so this set remembers the failed states. A state is the search depth plus the result of
-  // used_counts().
+  // Remembers where the backtracking search has failed, because it may get there again by another
+  // path. Each entry holds the search depth and how many increments of each size were used.
   std::set<std::pair<size_t, std::vector<uint32_t>>> dead_ends_;
   // Hashes of the states in which the search has already failed. Comparing full states is slow, so
   // the search checks this set first, and compares the full state only if the hash matches.

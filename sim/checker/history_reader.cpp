@@ -285,10 +285,11 @@ class LineCutter {
 };
 
 // Returns the number of lines in `text`, including empty ones, so that the caller can reserve
-// memory for the operations. The function avoids std::count, which is slower: it would take a tenth
-// of the time for reading a history.
+// memory for the operations.
 size_t count_lines(std::string_view text) {
   size_t count = 1;
+  // Use find() because it is faster than std::count, which would take up 10% of the total time
+  // spent reading a history.
   for (size_t at = text.find('\n'); at != text.npos; at = text.find('\n', at + 1)) ++count;
   return count;
 }
@@ -311,11 +312,11 @@ class LaneWatch {
   void add(const Operation& operation) {
     const auto [found, fresh] = lanes_.try_emplace(operation.client);
     Lane& lane = found->second;
-    // Check that this operation follows the client's previous one in the file, both in time and in
-    // sequence number. Skip the check for the client's first operation.
-    if (!fresh && (!lane.return_ns || operation.invoke_ns < *lane.return_ns ||
-                   operation.sequence <= lane.sequence)) {
-      in_order_ = false;
+    if (!fresh) {
+      // A client must not start an operation before its previous one has returned.
+      const bool too_early = !lane.return_ns || operation.invoke_ns < *lane.return_ns;
+      // Each operation must have a higher sequence number than the client's previous one.
+      if (too_early || operation.sequence <= lane.sequence) in_order_ = false;
     }
     lane = {operation.sequence, operation.return_ns};
   }
@@ -406,24 +407,25 @@ Conflict find_overlap(const History& history) {
     return history[position].return_ns.value_or(std::numeric_limits<int64_t>::max());
   };
   Conflict found;
-  // A client must not start an operation until all its earlier ones have ended. To check this, the
-  // loop visits each client's operations in order of start time. `longest` is the index of the
-  // earlier operation with the latest end time.
-  size_t longest = 0;
+  // The index of the operation that ends last, among the current client's operations visited so
+  // far.
+  size_t last_to_end = 0;
+  // Visit each client's operations in order of start time, and check that each starts only after
+  // all earlier ones have ended.
   for (const size_t position : positions) {
-    const Operation& a = history[longest];
+    const Operation& a = history[last_to_end];
     const Operation& b = history[position];
     if (position == positions.front() || a.client != b.client) {
-      longest = position;
+      last_to_end = position;
       continue;
     }
     // Check whether the client started a new operation (`b`) while it was still waiting for an
     // earlier one (`a`) to return.
     const bool overlap = !a.return_ns || b.invoke_ns < *a.return_ns;
-    if (overlap && (found.reason.empty() || std::max(longest, position) < found.last())) {
-      found = {longest, position, overlap_reason(a, b)};
+    if (overlap && (found.reason.empty() || std::max(last_to_end, position) < found.last())) {
+      found = {last_to_end, position, overlap_reason(a, b)};
     }
-    if (end_of(position) >= end_of(longest)) longest = position;
+    if (end_of(position) >= end_of(last_to_end)) last_to_end = position;
   }
   return found;
 }

@@ -93,8 +93,8 @@ class Picture {
   // effect. This function chooses the x-coordinates of the dots. Each dot must lie on its bar, and
   // must not be to the left of the dot of an operation that took effect earlier.
   void place_path() {
-    // Find the earliest time at which each operation can have taken effect, as an x-coordinate. It
-    // must have started, and all operations ordered before it must have taken effect.
+    // Find the earliest point on the time axis at which each operation could have taken effect:
+    // after it started, and after the previous operation took effect.
     int64_t earliest = 0;
     int64_t value = options_.initial;
     for (const size_t index : segment_.path) {

@@ -15,14 +15,15 @@ inline constexpr int64_t kMargin = 16;  // in pixels, like all sizes on the page
 // shortened.
 class Axis {
  public:
+  // One moment on the time axis. It normally has no width. But if an operation both starts and ends
+  // at this moment, it is widened to fit the operation's label.
   struct Place {
     int64_t time;
     // Where to draw the start of an operation that is invoked at `time`, in pixels from the left
     // edge of the picture.
     int64_t begin;
-    // Where to draw the end of an operation that returns at `time`, in pixels from the left edge.
-    // This is normally the same as `begin`. But if an operation both starts and ends at `time`,
-    // this is further right, so that its bar is wide enough for a label.
+    // Where to draw the end of an operation that returns at `time`, in pixels from the left edge of
+    // the picture.
     int64_t end;
   };
 

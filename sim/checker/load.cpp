@@ -15,9 +15,8 @@ namespace {
 
 using Wide = __int128;  // large enough for every sum and difference of two 64-bit values
 
-// A hash table that numbers the counters in the order in which their names first appear in the
-// history. The code never iterates over the table, so the result does not depend on the hash
-// function.
+// A hash table that gives each counter name an ID (0, 1, 2, ...). IDs are assigned in order of
+// first appearance, so they do not depend on the hash function.
 class NameTable {
  public:
   NameTable() : slots_(64, kEmpty) {}
@@ -62,8 +61,8 @@ class NameTable {
   // For each counter, the index of the first operation that mentions it. Storing this index is
   // cheaper than storing a copy of the counter's name.
   std::vector<uint32_t> firsts_;
-  // The previous result of number_of(). Neighbouring operations often use the same counter, so
-  // number_of() tries this counter first. If the name matches, it need not compute a hash.
+  // The ID of the counter that was looked up last. Consecutive operations often use the same
+  // counter, so trying this one first often saves computing a hash.
   uint32_t last_ = 0;
 };
 
@@ -72,7 +71,8 @@ int64_t saturate(Wide value) {
   return static_cast<int64_t>(std::clamp<Wide>(value, kTimeMin, kTimeMax));
 }
 
-// Converts the operations of one counter into the form that the checker's algorithms use.
+// Prepares one counter's operations for checking, by sorting them into three lists in `ops`:
+// successful, rejected, and those with an unknown outcome.
 class Loader {
  public:
   Loader(const History& history, const CheckOptions& options, CounterOps& ops, Explanation& why)

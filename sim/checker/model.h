@@ -38,9 +38,8 @@ struct Completed {
 
 // An increment that the server rejected, because the new value would have been out of bounds.
 struct Rejected {
-  // The rejection rules out the counter values from forbidden_low to forbidden_high, inclusive. At
-  // these values, the server would have accepted the increment. For example, rejecting "add 1, but
-  // do not exceed 10" rules out 9 and below.
+  // The inclusive range of counter values at which this increment would have succeeded. Since the
+  // server rejected it, the counter must have been outside this range.
   int64_t forbidden_low;
   int64_t forbidden_high;
   int64_t invoke;
@@ -94,8 +93,8 @@ enum class Answer : uint8_t {
 struct Explanation {
   std::string text;              // one or more sentences
   std::vector<size_t> culprits;  // positions in the history of the operations that `text` names
-  // Sometimes the operations in `culprits` prove the violation on their own. For example, two
-  // increments by 1 both returned 5 on a counter that only grows. This flag is true in such cases.
+  // True if the operations in `culprits` prove the violation, whatever the other operations
+  // returned. For example, two increments by 1 both returned 5 on a counter that only grows.
   bool contradictory = false;
 
   void blame(uint32_t index) { culprits.push_back(index); }

@@ -61,8 +61,8 @@
 
 namespace tally::sim::checker {
 
-// Fills pool_ with the increments whose outcome is unknown, sorted by invocation time. Leaves out
-// those that cannot have succeeded.
+// Fills pool_ with the increments that may or may not have taken effect, for example because they
+// timed out. Sorts them by invocation time.
 void MonotoneSolver::load_pool() {
   pool_.reserve(ops_.ambiguous.size());
   for (const Ambiguous& op : ops_.ambiguous) {
@@ -203,13 +203,13 @@ Answer MonotoneSolver::plan_stages() {
 // kNotApplicable, and the slower search in search.h takes over.
 Answer MonotoneSolver::check_bounds() const {
   if (stages_.empty() || pool_.empty()) return Answer::kOk;
-  // Give up if an increment that got no reply might have failed because the counter was too low.
-  // This solver does not support that case.
+  // This solver does not support lower bounds such as "add 1 only if the result is at least 5".
+  // Give up if one could matter for an increment whose outcome is unknown.
   if (!pool_lower_harmless_) return Answer::kNotApplicable;
-  // Each increment that got no reply may carry a maximum, as in "add 1, but do not exceed 10". This
-  // solver does not support different maximums for different increments. So return kOk only if the
-  // maximums are too high to matter (first line) or all the same (second line).
+  // An increment may carry a maximum, as in "add 1, but do not exceed 10". The maximums do not
+  // matter if no jump in the counter's value goes above the lowest one.
   if (gaps_.empty() || gaps_.back().to <= pool_upper_min_) return Answer::kOk;
+  // This solver supports upper bounds only if all increments that got no reply have the same one.
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 
@@ -238,8 +238,8 @@ Answer MonotoneSolver::fill() {
 // kNotApplicable if a slower algorithm (search.h) is needed.
 Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& budget,
                                    Filling& filling, FillFailure& failure) const {
-  // Prefer fill_chain(), because it is fast. It works only if each increment's amount divides all
-  // larger ones, as with 1, 10 and 100.
+  // Use the fast algorithm if possible. It requires each increment's amount to be a multiple of all
+  // smaller amounts, as with 1, 10 and 100.
   if (is_divisibility_chain(pool_)) return fill_chain(stages, pool_, budget, filling, failure);
   // fill_any() below needs exact targets, such as "the counter must reach exactly 8". It cannot
   // handle "at least 8".

@@ -85,9 +85,9 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   return false;
 }
 
-// Writes the error message for a wrongly refused increment of this kind:
-// - It has a minimum but no maximum, as in "add 1 only if the result is at least 5".
-// - The counter was already high enough, so the server had no reason to refuse.
+// Writes the error message for a wrong refusal: for example, the server refused "add 1 if the
+// result is at least 5" although the counter was already 7.
+// REQUIRES: the refused increment has no maximum.
 void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
   why_.blame(refusal.index);
   std::string proof;

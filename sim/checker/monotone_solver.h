@@ -81,8 +81,8 @@ class MonotoneSolver {
   const Completed& item(uint32_t p) const { return ops_.completed[keys_[p].slot]; }
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(item(p).post); }
-  // Returns the counter's value after the first `count` successful operations, or its initial value
-  // if `count` is 0. The value is converted to unsigned by height().
+  // Returns height(v), where v is the counter's value after the first `count` successful
+  // operations, or its initial value if `count` is 0.
   uint64_t height_after(uint32_t count) const { return count == 0 ? initial_ : post(count - 1); }
   std::string words(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return upside_down_ ? "falls" : "grows"; }
@@ -122,18 +122,19 @@ class MonotoneSolver {
   Budget& budget_;
   Explanation& why_;
   const bool upside_down_;
-  // The solver converts all counter values to unsigned numbers, so that their differences cannot
-  // overflow. This is the counter's initial value in that form (see height()).
+  // The counter's initial value, mapped to an unsigned number by height(). The solver avoids signed
+  // values, because the distance between two of them may not fit into an int64_t.
   uint64_t initial_ = 0;
   uint32_t item_count_ = 0;
   std::vector<SortKey> keys_;  // one for each successful operation, sorted by value
   // The increments whose outcome is unknown, sorted by invocation time and then by position in the
   // history. Increments that cannot have succeeded are left out.
   std::vector<PoolOp> pool_;
-  // The lowest and the highest upper bound among the increments in pool_. For example, "add 1, but
-  // do not exceed 10" has the upper bound 10. Both fields store the result of height(), so that
-  // they also work for a counter that counts down.
+  // An increment can have an upper bound, as in "add 1, but do not exceed 10". These fields hold
+  // the lowest and highest such bound among the increments in pool_.
   uint64_t pool_upper_min_ = kHeightMax;
+  // Both bounds are converted by height(), which makes a falling counter look like a rising one, so
+  // that the same code handles both.
   uint64_t pool_upper_max_ = 0;
   // True if the solver can ignore the lower bounds of the increments in pool_, because all of them
   // always hold. For example, "the result must be at least 5" always holds if the counter starts at

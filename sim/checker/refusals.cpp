@@ -8,12 +8,13 @@
 
 namespace tally::sim::checker {
 
-// Like std::lower_bound over the successful operations: returns the index of the first one after
-// which the counter is at least `h`, or item_count_ if there is none. To search for a counter value
-// v, the caller must pass height(v), which is v in unsigned form.
+// Returns the index of the first successful operation that left the counter at `h` or higher, or
+// item_count_ if none did.
+// REQUIRES: `h` is a counter value that was converted to unsigned by calling height().
 uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   uint32_t low = 0;
   uint32_t high = item_count_;
+  // The successful operations are sorted by counter value, so a binary search works.
   while (low < high) {
     const uint32_t middle = low + (high - low) / 2;
     if (post(middle) < h) {
@@ -123,10 +124,10 @@ Answer MonotoneSolver::settle_refusals() {
       // The reasoning below is valid only if we know the outcome of every increment. If pool_ holds
       // any with an unknown outcome, fall back to the slower algorithm (search.h).
       if (!pool_.empty()) return Answer::kNotApplicable;
-      // The server may refuse an increment only if the counter is too low or too high. Here, the
-      // counter was not too low. If the increment has no upper limit, the counter was not too high
-      // either, so the refusal was wrong.
-      if (refusal.high == kHeightMax) {
+      const bool has_upper_limit = refusal.high != kHeightMax;
+      if (!has_upper_limit) {
+        // The counter was high enough for this increment, and the increment has no upper limit. So
+        // the server had no reason to refuse it.
         explain_never_early(refusal, below);
         return Answer::kViolation;
       }
@@ -159,11 +160,11 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   }
   std::vector<int64_t> points(base.size(), kTimeMax);
   for (uint32_t r : late_) {
+    // This increment was refused because the counter was too high, so some operation must have
+    // raised the counter that far. Find that operation.
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // This should never happen: the increment was refused because the counter was too high, so some
-    // operation must have raised it that far. If we find none, the checker has a bug. It is still
-    // safe to continue, because verify_linearization() would catch a wrong order in the final
-    // result.
+    // Only a bug in the checker can make the lookup fail. Continuing is safe, because
+    // verify_linearization() would catch a wrong final order.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);

@@ -47,8 +47,8 @@ namespace {
 // The search tries several orderings of the operations side by side. If every increment got an
 // answer, few orderings are possible. The search then starts with only this many, to save time.
 constexpr size_t kWidthMinCertain = 2;
-// The maximum number of states that the beam search keeps after each step. If it gets stuck even
-// with this many, the exhaustive search takes over.
+// To stay fast, the checker first follows only the most promising orders of the operations, at most
+// this many. If they all fail, it tries every order.
 constexpr size_t kWidthMax = size_t{1} << 14;
 constexpr size_t kSnapshotCountMax = 256;
 // Each time that the exhaustive search has processed this many states, it calls tidy_up() to report
@@ -121,8 +121,8 @@ class Search {
     bool complete;
   };
 
-  // Frees memory by clearing the record of the steps taken so far. Call write_trail() first, or
-  // these steps are lost. Any search state that is not in `layer` becomes invalid.
+  // Frees memory by deleting the record of how the search reached each state. Call write_trail()
+  // first to save it. Afterward, only the states in `layer` may be used.
   void forget_trails(Layer& layer) {
     space_.reset_trails();
     for (State& state : layer.states) state.trail = 0;
@@ -140,8 +140,9 @@ class Search {
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
-  // Appends the operations chosen so far to `order`. The search will never undo these choices.
-  // REQUIRES: all other choices have been proven wrong, so only one state remains.
+  // Makes the order of operations found so far permanent, and appends it to `order`. `depth` is the
+  // number of search steps taken so far.
+  // REQUIRES: the search has ruled out every alternative, so layer_ holds exactly one state.
   void make_final(size_t depth, Linearization& order) {
     space_.copy(layer_, final_);
     if (space_.is_full()) return;
@@ -267,12 +268,11 @@ class Search {
     *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
   }
 
-  // Advances the search by one step: computes the successors of the states in layer_, and stores
-  // them in next_layer_. Returns false if the work limit is reached.
-  // - `width`: how many of the best successors the caller will keep.
-  // - `several`: if true, always try adding up several unanswered increments, which is slow. If
-  //   false, do so only as a last resort.
-  bool expand_beam(size_t width, bool several) {
+  // Advances the search by one step. Returns false if the work limit is reached.
+  // - `width`: how many of the resulting states the caller will keep.
+  // - `always_combine`: trying combinations of timed-out increments is slow, so it is only a last
+  //   resort unless this is true.
+  bool expand_beam(size_t width, bool always_combine) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
       if (!spend()) return false;
@@ -290,10 +290,10 @@ class Search {
       if (layer_.states[s].spent_count >= spent_cap) continue;
       // Trying combinations of increments is expensive, so count it against the search's work
       // limit. Give up if the limit is reached.
-      if (several && !spend(combination_cost(layer_.states[s]))) return false;
-      space_.expand_directed(layer_, s, several, next_layer_);
+      if (always_combine && !spend(combination_cost(layer_.states[s]))) return false;
+      space_.expand_directed(layer_, s, always_combine, next_layer_);
     }
-    if (!next_layer_.states.empty() || several) return true;
+    if (!next_layer_.states.empty() || always_combine) return true;
     // The search has found no way to continue. As a last resort, try combinations of unanswered
     // increments. For example, +2 and +3 together could explain why the counter rose by 5.
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -350,9 +350,8 @@ class Search {
     return PassEnd::kProvenEmpty;
   }
 
-  // The search follows several orders of the operations side by side. If they all fail, the error
-  // message should show the one that came closest to the end of the history. This function picks
-  // that state from layer_.
+  // Returns the search state that came closest to the end of the history. If the search fails, the
+  // error message describes this state.
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {
@@ -402,20 +401,21 @@ class Search {
     return {};
   }
 
-  // Explains why the history is not linearizable, and stores the message in why_. `beginning` is
-  // the first part of the history, for which the search has found a valid order. The message blames
-  // only operations after that part.
-  void explain_violation(const Linearization& beginning) {
+  // Writes a message to why_ that explains why the history is not linearizable. `valid_prefix`
+  // lists the first operations, which have passed the check.
+  void explain_violation(const Linearization& valid_prefix) {
     why_->text = fmt::format("Counter {}:", quoted(input_.name));
-    if (!beginning.empty()) {
+    if (!valid_prefix.empty()) {
       why_->text += fmt::format(
           " Up to time {}, the operations fit together, and every order leads to the value {}. "
           "After that,",
           final_.states[0].limit, final_.states[0].value);
     }
-    const std::vector<uint32_t> found = find_contradiction_behind(beginning);
-    if (found.empty()) return explain_where_stuck(!beginning.empty());
-    why_->contradictory = beginning.empty();
+    // The operations in `valid_prefix` have passed the check, so look for the cause of the
+    // violation only among the later ones.
+    const std::vector<uint32_t> found = find_contradiction_behind(valid_prefix);
+    if (found.empty()) return explain_where_stuck(!valid_prefix.empty());
+    why_->contradictory = valid_prefix.empty();
     for (const uint32_t index : found) why_->blame(index);
     why_->text += fmt::format(" {} {} in any order, whatever the other operations did.",
                               describe_list(*input_.history, found),
@@ -481,8 +481,8 @@ class Search {
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
-  // The search makes guesses, and backtracks when they fail. When only one possibility is left, it
-  // is no longer a guess. The search saves that state here, and never backtracks past it.
+  // The last point at which the search had only one possibility left. There is nothing else to try
+  // before this point, so backtracking stops here.
   Layer final_;
   size_t final_depth_ = 0;
   Layer layer_;

@@ -6,10 +6,7 @@
 namespace tally::sim {
 namespace {
 
-// Keeps the picture in the HTML report readable by limiting how many operations it shows:
-// - With a violation: up to this many.
-// - Without one: up to this many, plus operations that had no effect (such as failed requests), for
-//   a total of up to twice this many.
+// Limits how many operations the picture in the HTML report shows, so that it stays readable.
 constexpr size_t kShownMax = 300;
 // When the checker finds a violation, its HTML report shows the offending operations. For context,
 // it also shows up to this many operations before and after each of them.
@@ -31,6 +28,8 @@ void choose_from_start(const History& history, const CheckResult& result,
   for (const size_t index : segment.path) {
     last_invoke = std::max(last_invoke, history[index].invoke_ns);
   }
+  // Add the operations that had no effect, such as failed requests. They may bring the total up to
+  // twice the usual limit, kShownMax.
   for (const size_t index : by_invoke) {
     if (effective[index]) continue;
     if (history[index].invoke_ns > last_invoke || segment.shown.size() >= 2 * kShownMax) break;

@@ -19,8 +19,8 @@ struct SortKey {
   uint32_t slot;          // the position of the operation in CounterOps::completed
 };
 
-// Sorts the operations by the counter value that each one saw, and writes their order to `keys`. In
-// a tie, reads come first, by start time. Set `upside_down` to put the highest value first.
+// Fills `keys` with the operations, sorted by the counter value that they saw (descending if
+// `upside_down`). Among operations that saw the same value, reads come first, oldest first.
 void sort_completed(const std::vector<Completed>& completed, bool upside_down,
                     std::vector<SortKey>& keys);
 

@@ -191,16 +191,17 @@ void StateSpace::take_increment(uint32_t p) {
 // Returns true if `state` and scratch_ have made the same progress: they have the same counter
 // value, and the same operations left to process. Unanswered increments are not compared.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
-  // Compare the plain numbers first, because that is cheap. The slow comparison of the lists runs
-  // only if they all match. `lateness` acts as a checksum of the successful increments so far.
+  // Compare the cheap numbers before the slow lists of pending operations. `lateness` sums the
+  // finish times of the successful increments so far, so different sums mean different states.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Returns true if used[c] <= scratch_used_[c] for every c. Both arrays count timed-out increments
-// that took effect: `used` for an old search state, and scratch_used_ for the new one.
+// Helps to drop redundant search states. `used` counts the timed-out increments of each kind that
+// an older state has applied. Returns true if the new state has applied at least as many of every
+// kind.
 bool StateSpace::spent_no_more(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
     if (used[c] > scratch_used_[c]) return false;
@@ -322,9 +323,10 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   const uint32_t* end = begin + scratch_.pending_count;
   scratch_pending_.assign(begin, end);
   limit_holds_ = true;
-  // Leave out the pending operation at position `skip`, because the caller is about to apply it.
   if (skip != kNone) {
     limit_holds_ = ops_[begin[skip]].ret != scratch_.limit;
+    // Remove the operation at position `skip` from the list of pending operations, because the
+    // caller is about to apply it.
     std::copy(begin + skip + 1, end, scratch_pending_.begin() + static_cast<ptrdiff_t>(skip));
     scratch_pending_.pop_back();
   }
@@ -344,9 +346,11 @@ bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value
          cls.admits(value);
 }
 
-// Assumes that one more timed-out increment took effect: records it, and adds its delta to the
-// counter. It takes the earliest unused increment in classes_[c].
+// Assumes that one more timed-out increment from group `c` took effect, and adds its amount to the
+// simulated counter.
 void StateSpace::use(size_t c) {
+  // The increments in a group are identical, so pick the oldest one not yet applied. Append it to
+  // the order of operations being built.
   push_trail_op(classes_[c].indexes[scratch_used_[c]++]);
   scratch_.value += classes_[c].delta;
   ++scratch_.spent_count;
@@ -419,14 +423,21 @@ uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128
   const AmbiguousClass& cls = classes_[c];
   const __int128 count = missing / cls.delta;
   const uint32_t used = layer.used[s * classes_.size() + c];
-  // Suppose that the counter must rise by 6 (`missing`), and each increment adds 2 (`delta`). Then
-  // we need 3 increments (`count`). Return 0 if one increment is enough (the caller handles that
-  // case), if the division leaves a remainder, or if too few unused increments are left.
-  if (count < 2 || count * cls.delta != missing || count > cls.invokes.size() - used) return 0;
+  // This function looks only for two or more increments, because the caller tries single increments
+  // itself.
+  if (count < 2) return 0;
+  // The increments must add up to exactly `missing`. For example, increments of 2 can add up to 6,
+  // but not to 7.
+  if (count * cls.delta != missing) return 0;
+  // Each increment can take effect only once, so there must be at least `count` that have not been
+  // used yet.
+  if (count > cls.invokes.size() - used) return 0;
   const uint32_t whole = static_cast<uint32_t>(count);
-  // `limit` is the deadline for these increments to take effect. Fail if the last of them had not
-  // even been invoked by then.
-  if (cls.invokes[used + whole - 1] > layer.states[s].limit) return 0;
+  const int64_t last_sent_at = cls.invokes[used + whole - 1];
+  const int64_t deadline = layer.states[s].limit;
+  // An increment cannot take effect before the client sends it. So give up if the last increment
+  // that we need was sent after the deadline.
+  if (last_sent_at > deadline) return 0;
   // Check that none of these `count` equal increments would take the counter out of bounds. They
   // all move the counter in the same direction, so it is enough to check the first and the last
   // one.
@@ -441,13 +452,13 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
   const State state = layer.states[s];
   for (size_t i = 0; i < state.pending_count; ++i) {
     const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
-    // The code below looks for increments that lead from the current counter value (state.value) to
-    // the value that `op` saw (op.pre). Skip `op` in two cases:
-    // - It was rejected, so we do not know which value it saw.
-    // - The two values are already equal.
-    if (op.kind == SearchOp::Kind::kRejected || op.pre == state.value) continue;
-    // The counter is, say, 3, but `op` read 5. Perhaps an increment of +2 timed out but still took
-    // effect. Look up the timed-out increments that match the difference.
+    // Skip rejected increments, because their answers do not reveal which counter value they saw.
+    if (op.kind == SearchOp::Kind::kRejected) continue;
+    // If `op` saw the counter's current value, no timed-out increment is needed to explain its
+    // result.
+    if (op.pre == state.value) continue;
+    // Find the timed-out increments that could explain the value that `op` saw. For example, if the
+    // counter is 3 and `op` read 5, look for +2.
     const auto [low, high] = classes_of(__int128{op.pre} - state.value);
     if (low == high && !several) continue;
     const uint32_t* pending = layer.pending.data() + state.pending_begin;
@@ -495,7 +506,8 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
 // `i` among those that may come next.
 void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
   const uint32_t parent = layer.states[s].trail;
-  // `p` is the index in ops_ of the operation that we want to execute.
+  // Convert `i`, a position in this state's list of pending operations, to `p`, an index into the
+  // list of all operations (ops_).
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
   const bool is_increment = ops_[p].kind == SearchOp::Kind::kIncrement;
   load_scratch(layer, s, is_increment ? i : kNone);
@@ -516,13 +528,14 @@ void StateSpace::cut(Layer& layer, size_t width) {
   std::vector<uint32_t>& ranking = ranking_;
   ranking.resize(layer.states.size());
   std::iota(ranking.begin(), ranking.end(), 0U);
-  // Partially sort the states, so that the `width` most promising ones come first. A full sort is
-  // not needed, because the rest will be dropped. A state is more promising if it has used fewer
-  // unanswered increments, because the search can still use the others.
+  // Move the `width` most promising states to the front. A full sort is not needed, because the
+  // rest will be dropped.
   std::nth_element(ranking.begin(), ranking.begin() + static_cast<ptrdiff_t>(width), ranking.end(),
                    [&](uint32_t a, uint32_t b) {
                      const State& x = layer.states[a];
                      const State& y = layer.states[b];
+                     // Prefer the state that has used up fewer timed-out increments, because it has
+                     // more left to explain later results.
                      if (x.spent_count != y.spent_count) return x.spent_count < y.spent_count;
                      return x.lateness != y.lateness ? x.lateness < y.lateness : a < b;
                    });

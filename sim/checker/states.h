@@ -118,8 +118,9 @@ struct State {
 struct Layer {
   // No state is stored twice, even if several orders of the operations lead to it.
   std::vector<State> states;
-  // Every search state needs a list of the operations that may come next. To avoid one allocation
-  // per state, all these lists share this vector. Each element is an index into StateSpace::ops().
+  // Each state lists the operations that the search may apply next, as indexes into
+  // StateSpace::ops(). This vector stores all these lists back to back, to avoid one allocation per
+  // state.
   std::vector<uint32_t> pending;
   // The increments that each search state can try next. An increment is stored as a position in the
   // state's list of pending operations. All states share this one vector, one list after another,
@@ -146,9 +147,8 @@ class StateSpace {
 
   const std::vector<SearchOp>& ops() const { return ops_; }
   bool has_ambiguous() const { return !classes_.empty(); }
-  // Returns how many different kinds of increments there are among those with an unknown outcome.
-  // Two increments are of the same kind if they make the same request, such as "add 2, but do not
-  // exceed 10".
+  // Increments that got no answer are grouped into classes of identical requests, such as "add 2,
+  // but do not exceed 10". Returns the number of classes.
   size_t class_count() const { return classes_.size(); }
 
   // Returns true if the search ran out of memory. It may then have missed a solution, so it must
@@ -166,7 +166,7 @@ class StateSpace {
   // such alternatives the search tries. Fewer is faster, but may miss a solution.
   void set_variant_count_max(size_t count) { variant_count_max_ = count; }
 
-  // Makes the search's starting state the only element of `layer.states`.
+  // Starts a new search: clears `layer`, and then adds the initial state to it.
   void make_start(Layer& layer);
   // Returns true if every operation that got an answer has been applied in `state`. The search is
   // then finished: it has found an order of the operations that explains all answers.
@@ -174,12 +174,11 @@ class StateSpace {
     return state.next == ops_.size() && state.pending_count == 0;
   }
 
-  // When increments ran concurrently, we do not know which one took effect first. So this function
-  // tries each possibility, starting from layer.states[s], and stores the resulting states in
-  // `next`. It ignores increments that failed or timed out.
+  // Concurrent increments can take effect in any order. So for each successful increment that could
+  // come next, this function applies it to a copy of layer.states[s], and adds the copy to `next`.
   void expand_completed(const Layer& layer, size_t s, Layer& next);
-  // An increment that timed out may still have taken effect. This function tries each such
-  // increment, starting from layer.states[s], and adds the resulting states to `layer`.
+  // Adds to `layer` every state that can be reached from layer.states[s] by applying one timed-out
+  // increment. Such an increment may have taken effect, although its client got no answer.
   void expand_closure(Layer& layer, size_t s);
   // Assumes that an increment with an unknown outcome took effect, but only where this explains the
   // answer to another operation. For example, suppose that the counter is 3 in state `s`, and that
@@ -229,8 +228,8 @@ class StateSpace {
     // The batch begins with `first_count` identical increments from classes_[first_class].
     size_t first_class;
     uint32_t first_count;
-    // The search sometimes executes two different increments in one step. This field then
-    // identifies the second one, as an index into classes_. Otherwise, it is kNone.
+    // Identifies the second increment of a mixed pair, such as the +5 in "+1, +5", as an index into
+    // classes_. It is kNone if all increments in the batch are identical.
     size_t second_class;
   };
 
@@ -258,16 +257,16 @@ class StateSpace {
   void add_several(Layer& layer, size_t s, size_t i, Layer& next);
   void add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
 
-  // Do not garbage-collect the stored search paths until they have this many entries. With fewer,
-  // there is too little memory to gain.
+  // The search keeps a record of the steps that it has tried. Cleaning up this record is not worth
+  // the effort until it has this many entries.
   static constexpr size_t kTrailCountMany = size_t{1} << 16;
 
   const int64_t initial_;
   Budget& budget_;
   bool full_ = false;
   mutable uint64_t extra_work_ = 0;  // measured in words of memory that were read or copied
-  // The search records every path that it tries. When these records grow beyond this many entries,
-  // it deletes the obsolete ones to free memory.
+  // The search records every path that it tries. When the record grows beyond this many entries,
+  // the search deletes the abandoned paths to free memory.
   size_t trail_count_many_ = kTrailCountMany;
   size_t variant_count_max_ = kNoLimit;
   std::vector<SearchOp> ops_;  // sorted by (invoke, ret, index)

@@ -51,11 +51,11 @@ std::string operation_error(const Operation& op) {
 // if the history passes. The test expects each client's operations to be listed in order, so it can
 // return false for a valid but unsorted history.
 bool lanes_are_in_order(const History& history) {
-  // Describes the most recent operation of one client. `goes_on` is true if that operation has
-  // returned. Only then may the client start another one.
+  // What we remember about each client's previous operation, so that we can check its next one.
   struct Lane {
     uint64_t sequence;
     int64_t ret;
+    // True if the client may start another operation, because its previous one has returned.
     bool goes_on;
   };
   std::unordered_map<uint64_t, Lane> lanes;
@@ -174,6 +174,8 @@ class Replay {
     if (op.status != Status::kUnknown && Wide{*op.return_ns} + error < invoke_max_) {
       return "returned before an operation ahead of it was invoked";
     }
+    // Clocks are not exact, so `op` may have started earlier than recorded. Subtract the maximum
+    // clock error to allow for that.
     invoke_max_ = std::max(invoke_max_, Wide{op.invoke_ns} - error);
 
     if (op.kind == Kind::kGet) {
@@ -209,8 +211,8 @@ class Replay {
   std::vector<bool> seen_;
   std::vector<const std::string*> counters_;
   int64_t value_ = 0;
-  // The latest start time of any operation that we have checked so far on this counter. Clocks are
-  // not exact, so we subtract the maximum clock error as a tolerance.
+  // The latest start time of the operations checked so far on this counter, minus the maximum clock
+  // error.
   Wide invoke_max_ = 0;
 };
 

@@ -11,9 +11,10 @@
 namespace tally::sim {
 
 bool is_allowed(const System& system, FaultKind kind) {
-  // Never allow the faults that rely on Tally's internals:
-  // - LOST_WRITE and NEW_DISK need to know Tally's file format.
-  // - FALSE_ALARM, a false report that a node has died, relies on how Tally watches connections.
+  // Three faults work only with Tally, our own Raft library, so never inject them into another
+  // system:
+  // - LOST_WRITE and NEW_DISK depend on Tally's file format.
+  // - FALSE_ALARM (a false report that a node has died) depends on how Tally watches connections.
   const bool needs_tally = kind == LOST_WRITE || kind == NEW_DISK || kind == FALSE_ALARM;
   return !needs_tally && system.survives(kind);
 }

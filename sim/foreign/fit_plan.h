@@ -16,9 +16,10 @@ void fit_params(const System& system, Params& params);
 // Returns the default parameters for a calm (fault-free) run. They depend on which system we are
 // testing, so pass the current run's parameters as `run`.
 Params calm_params_for(const Params& run);
-// Adapts the faults in `plan` so that they work for `system`. Removes all faults that `system` does
-// not allow. If a fault is triggered by a Tally-specific event, replaces the trigger with a general
-// event, such as a leader election.
+// Makes a list of faults usable for testing `system`, which is a system other than Tally:
+// - Removes the faults that `system` does not allow.
+// - Replaces triggers that exist only in our own implementation with general ones, such as a leader
+//   election.
 void fit_plan(const System& system, std::vector<Fault>& plan);
 
 }  // namespace tally::sim

@@ -70,9 +70,8 @@ void GeneralOracles::check_leader(const Subject& subject, const NodeStatus& stat
   }
 }
 
-// Checks that this node's committed entries match those of the other nodes. Starts at index
-// `checked`, because the earlier entries have already been compared. The entry at `checked` is
-// compared again, in case the node has overwritten it.
+// Checks that this node has committed the same entries as the other nodes. Previous calls have
+// already checked its log up to index `checked`.
 void GeneralOracles::check_committed(const Subject& subject, const NodeStatus& status,
                                      LogIndex checked) {
   if (status.commit_index > status.last_index) {
@@ -81,6 +80,8 @@ void GeneralOracles::check_committed(const Subject& subject, const NodeStatus& s
                                status.commit_index.value(), status.last_index.value()));
   }
   if (status.commit_index > committed_index()) committed_.resize(status.commit_index.value());
+  // Start at the last entry that we have already checked, not after it, because the node may have
+  // overwritten that entry since.
   for (LogIndex index = std::max(checked, status.base_index + 1); index <= status.commit_index;
        ++index) {
     Committed& committed = committed_[index.value() - 1];

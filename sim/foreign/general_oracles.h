@@ -38,9 +38,8 @@ class GeneralOracles final : public Oracles {
  private:
   // An entry that at least one node has committed.
   struct Committed {
-    // The first node known to have committed this entry. It is kNoNode if we have not seen the
-    // entry yet: a node can commit an entry and immediately replace it with a snapshot, before we
-    // get to read its log.
+    // The first node in whose log we saw this entry committed. It is kNoNode if we missed the
+    // entry, because a snapshot replaced it before we could read the log.
     NodeId node;
     // The term in which that node committed the entry.
     Term committed_in;

@@ -56,8 +56,8 @@ struct FaultTraits {
   // a quorum of the nodes stays undamaged, so that no committed entry is lost. The parameter
   // faults.damage_majority turns this protection off.
   bool damages = false;
-  // True if the fault waits for a disk call or a message, as in "fail the next sync". If none
-  // comes, nothing happens.
+  // True if the fault takes effect only when a disk call or a message occurs, as in "fail the next
+  // sync". If none occurs, the fault does nothing.
   bool waits_for_call = false;
   // True if the fault is an instant action, such as a clock jump, that leaves nothing to undo
   // later. Fault::period_ms can make the action repeat.

@@ -91,13 +91,14 @@ void draw_network(const Swarm& swarm, int64_t election_ms, Params::Network& netw
 
 void draw_disk(const Swarm& swarm, int64_t election_ms, Params::Disk& disk) {
   disk.set_segment_bytes(swarm.one_of("disk.segment_bytes", {1024, 4096, 16384, 65536}));
-  // A large write can span many small log files, and each file needs its own sync. If that takes
-  // longer than an election timeout, the leader steps down. So the smaller the files, the faster
-  // the disk must be.
-  const int64_t calls_per_election_min = 100 * 1024 / disk.segment_bytes();
+  constexpr int64_t kLargeWriteBytes = 100 * 1024;
+  // A large write can span many log files (segments), and each file needs its own sync.
+  const int64_t syncs_per_large_write = kLargeWriteBytes / disk.segment_bytes();
+  // Make the disk fast enough to sync a large write within one election timeout. Otherwise, the
+  // leader would step down.
   const int64_t worst_us =
       election_ms * 1000 /
-      std::max(calls_per_election_min, swarm.one_of("disk.latency", {10, 30, 100, 1000}));
+      std::max(syncs_per_large_write, swarm.one_of("disk.latency", {10, 30, 100, 1000}));
   disk.set_sync_us_max(worst_us);
   disk.set_sync_us_min(worst_us / swarm.one_of("disk.sync_us_min", {1, 3, 20}));
   disk.set_write_us_max(worst_us / swarm.one_of("disk.write_us_max", {1, 10, 50}));
@@ -244,11 +245,11 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   faults.set_transfer(1);
   faults.set_aimed_percent(50);
   Params::Raft& raft = *params.mutable_raft();
-  // Set the snapshot thresholds so high that they are never reached. Otherwise, all nodes would
-  // discard their old log entries, and we want a new leader that still has them. Only the nodes
-  // that are hit by a TAKE_SNAPSHOT fault will discard theirs.
+  // Turn off automatic snapshots by making their thresholds unreachable. Snapshots discard old log
+  // entries, which the new leader needs to send to a lagging follower.
   raft.set_snapshot_bytes(1'000'000'000);
   raft.set_snapshot_interval_ms(100'000 * election_ms);
+  // A node discards its old log entries only when a TAKE_SNAPSHOT fault makes it take a snapshot.
   raft.set_kept_log_bytes(0);
 }
 
@@ -338,8 +339,8 @@ Params draw_params(uint64_t seed) {
       entry_capacity(params) / 3, 20, swarm.one_of("workload.think_us_max", {400, 1000, 2500}));
   const int64_t lanes = workload.clients() * workload.pipeline();
   workload.set_think_us_max(2 * params.duration_ms() * 1000 * lanes / operations);
-  // On a slow cluster, make the clients wait longer before they retry. Otherwise, their retries
-  // could keep the cluster overloaded forever. Retries may use at most a third of its capacity.
+  // Frequent retries could keep a slow cluster overloaded forever. So raise the clients' timeout
+  // until their retries use at most a third of the cluster's capacity.
   workload.set_attempt_timeout_ms(
       std::max(workload.attempt_timeout_ms(),
                3 * params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));

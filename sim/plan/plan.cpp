@@ -268,9 +268,10 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
   }
   const auto possible_count = static_cast<int64_t>(NoteKind::impossible_term);
   auto kind = static_cast<NoteKind>(drawer.between(entry, Aspect::kNote, 0, possible_count - 1));
-  // If the run has spare nodes, then one time in three, trigger the fault when a membership change
-  // begins or ends. These moments are otherwise rarely tested.
-  if (params.spares() > 0 && drawer.between(entry, Aspect::kAtChange, 1, 3) == 1) {
+  const bool members_can_change = params.spares() > 0;
+  // With a chance of 1 in 3, trigger this fault at the start or end of a membership change. These
+  // moments would otherwise rarely be tested.
+  if (members_can_change && drawer.between(entry, Aspect::kAtChange, 1, 3) == 1) {
     const bool begins = drawer.between(entry, Aspect::kNote, 0, 1) == 0;
     kind = begins ? NoteKind::members_change_begun : NoteKind::members_changed;
   }
@@ -335,8 +336,8 @@ bool is_certain(const Fault& fault, const Params& params) {
   if (fault.kind() == BRIDGE) {
     return fault.peer_size() > 0 && fault.peer_size() < params.nodes() - 1;
   }
-  // If the disk is still empty, there is nothing to damage. The fault then has an effect only if it
-  // also takes the node down.
+  // A fault that damages data might find the disk empty and do nothing. So it is sure to have an
+  // effect only if it also takes the node down.
   if (traits.damages) return takes_down(fault);
   return traits.certain;
 }
@@ -433,7 +434,8 @@ std::optional<NoteKind> note_named(std::string_view name) {
 
 bool has_end(const Fault& fault) {
   const FaultTraits& traits = traits_of(fault.kind());
-  // An instant fault, such as a clock jump, has no end time, unless it repeats periodically.
+  // A fault that happens in an instant and does not repeat, such as a single clock jump, has no end
+  // time.
   if ((traits.at_once && !fault.has_period_ms()) ||
       // Damaging a disk takes no time, so such a fault normally has no duration. But if its
       // `restart` flag is set, the node also crashes, and stays down for the fault's duration.

@@ -27,8 +27,9 @@ std::vector<Fault> draw_plan(uint64_t seed, const Params& params);
 // assumes that no other fault interferes, for example by crashing the same node first.
 bool is_certain(const Fault& fault, const Params& params);
 
-// Ensures that at least one fault really happens, so that the run tests something. May replace the
-// last fault with a crash, even if crashes are disabled. Does nothing to an empty plan.
+// A run in which no fault takes effect tests nothing. So if no fault in `plan` is sure to take
+// effect, this function replaces the last one with a crash, even if `params` disables crashes. An
+// empty plan stays empty.
 void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
 // The limit for the start times and durations of faults, in milliseconds (about 11 days). This is
@@ -44,8 +45,8 @@ inline constexpr FaultKind kLastDrawnKind = FALSE_ALARM;
 // REQUIRES: repeat_error(fault) is empty.
 std::vector<Fault> without_repeats(const Fault& fault);
 
-// A fault can target a random follower instead of a specific node. This function makes that random
-// choice before the run, and stores it in the plan. Existing choices are kept.
+// For each fault in `plan` that targets "a random follower", chooses the follower now and stores
+// the choice in the fault. Faults that already have a choice are left unchanged.
 void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
 // Chooses the nodes to heal (restart and reconnect) at the end of a run: either all nodes, or a

@@ -116,9 +116,8 @@ std::string unused_field(const Fault& fault) {
   return {};
 }
 
-// Returns true if a fault that targets both `a` and `b` would be sure to name some node twice,
-// which is not allowed. Each role stands for one or more nodes. For example, LEADER and
-// LEADER_MAJORITY overlap, because both include the leader.
+// Returns true if the roles `a` and `b` always have a node in common, like LEADER and
+// LEADER_MAJORITY. A fault must not target the same node twice.
 bool overlap(Role a, Role b) {
   const auto has_leader = [](Role role) {
     return role == LEADER || role == LEADER_MAJORITY || role == LEADER_MINORITY;

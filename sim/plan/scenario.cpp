@@ -377,8 +377,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   // - The user named no scenario. Then one seed in four gives a variation.
   if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
-    // Use the scenario that we just drew, if it works with the user's options and we are testing a
-    // single Tally group. Otherwise, fall through to a fully random run.
+    // Use this scenario only if it works with the user's options and we are testing a single Tally
+    // group. Otherwise, generate a fully random run below.
     if (make_run_spec(variation, seed, assignments, spec).empty() &&
         make_system(spec.params) == nullptr) {
       spec.begins_like = variation.name();

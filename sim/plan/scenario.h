@@ -21,7 +21,8 @@ struct ScenarioPart {
   // If the error is in a list, this is the index of the wrong element, counted from 0. For example,
   // `field` "fault" with `index` 2 means the third fault. -1 if the error is not in a list.
   int index = -1;
-  // The dotted path to the error inside `field`, such as "trigger.at_ms" for a fault's start time.
+  // The nested field that contains the error. For example, if a fault's start time is wrong,
+  // `field` is "fault" and `path` is "trigger.at_ms".
   std::string path;
 };
 
@@ -31,25 +32,26 @@ struct ScenarioPart {
 std::string parse_scenario(std::string_view text, std::string_view name, Scenario& scenario,
                            TextPlaces* places = nullptr);
 
-// Fills `spec` with everything needed for one run of `scenario` with `seed`. Returns the first
-// error, or an empty string on success.
-// - `assignments` are the --set options, such as "nodes=5", which override the scenario.
-// - `culprit`, if not null, receives the part of the scenario that contains the error.
+// Fills `spec` with everything needed to run `scenario` with `seed`. Returns the first error, or an
+// empty string on success.
+// - `assignments`: the user's --set options, such as "nodes=5". They override the values in the
+//   scenario.
+// - `culprit`: if not null, receives the location of the error within the scenario.
 std::string make_run_spec(const Scenario& scenario, uint64_t seed,
                           const std::vector<std::string>& assignments, RunSpec& spec,
                           ScenarioPart* culprit = nullptr);
 
-// Returns where `part` is in the scenario's text, as "name:line:column: ". For a field that is
-// missing from the text, the result points to the block that should contain it. Returns an empty
-// string if no position is known.
+// Returns the "file:line:column: " prefix for an error message about `part`, a field of a scenario.
+// If the file omits that field, the prefix points to the enclosing block. It is empty if no
+// position is known.
 std::string place_of(const ScenarioPart& part, const TextPlaces& places);
 
 // Returns the scenario that is used when the user names none. For three seeds in four, it generates
 // random parameters and faults. For the fourth, it runs a hand-written test from scenarios/ with
 // small random changes.
 Scenario swarm_scenario();
-// Returns the scenario for `--scenario like:all`. Each of its runs picks a random file from
-// scenarios/ and changes it slightly.
+// Returns a special scenario in which each run picks a random file from scenarios/ and changes it
+// slightly. Users select it with `--scenario like:all`.
 Scenario all_variations();
 
 // Decides whether the run passes, by comparing `result` with the scenario's expectations. An unmet

@@ -114,8 +114,9 @@ Params open_params(const VariationDrawer& drawer, const Params& drawn, const Sce
   return params;
 }
 
-// Copies some random settings, such as the message loss rate, from `drawn` to `params`. Timeouts
-// stay unchanged, because the scenario's timing depends on them.
+// `drawn` holds randomly chosen parameters. This function copies some of them, such as the message
+// loss rate, to `params`. It never copies timeouts, because the test scenario depends on its own
+// timing.
 void change_params(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   // Replace the scenario's limit on the number of events. That limit is too low once
   // add_random_faults() has added more faults to the run.
@@ -142,9 +143,10 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   const int64_t election_ms = params.raft().election_timeout_ms();
   const int64_t middle_ms = drawer.between(Aspect::kMiddle, 0, params.duration_ms() - 1);
   const int64_t calm_ms = kCalmTimeouts * election_ms;
-  // The cluster needs some calm time to commit entries. If the run has too little at the start, add
-  // a calm period at the end.
-  const int64_t calm_end_ms = middle_ms < calm_ms ? calm_ms : 0;
+  const bool faults_start_early = middle_ms < calm_ms;
+  // The cluster needs a period without faults to commit entries. If the faults start too early for
+  // that, add such a period at the end of the run.
+  const int64_t calm_end_ms = faults_start_early ? calm_ms : 0;
   const int64_t damage_majority = params.faults().damage_majority();
   Params::Faults& faults = *params.mutable_faults();
   faults = drawn.faults();
@@ -156,9 +158,9 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   // How long the random faults go on.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
-  // Limit the average time between faults to a quarter of the period with faults (`rest_ms`), so
-  // that even a short run gets several. An actual gap is at most twice the average. So the first
-  // fault comes in the first half of the period.
+  // Even a short run should get several faults. So limit the average time between faults to a
+  // quarter of `rest_ms`, the time available for them. A gap is at most twice the average, so the
+  // first fault comes in the first half of that time.
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
   faults.set_calm_start_ms(middle_ms);
@@ -179,8 +181,9 @@ void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   if (trigger.has_when()) {
     const int64_t deadline_ms = trigger.has_deadline_ms() ? trigger.deadline_ms() : calm_from_ms;
     trigger.set_deadline_ms(std::max(trigger.from_ms(), std::min(deadline_ms, calm_from_ms)));
-    // A fault that waits for a condition may start so late that it lasts beyond `calm_from_ms`.
-    // Limit the fault to half of the calm period, so that it ends well before the run does.
+    // A fault that waits for a condition may start late. Limit it to half of the final calm period,
+    // so that it still ends well before the run does. That period lasts kCalmTimeouts election
+    // timeouts.
     length_ms = kCalmTimeouts / 2 * election_ms;
   }
   // Shorten the fault to `length_ms` if it would last longer. A missing duration means that there

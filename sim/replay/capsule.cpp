@@ -142,8 +142,8 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   // We save every Nth checkpoint, where N is `stride`. Saving all checkpoints of a long run would
   // make the file too large.
   uint64_t stride = 1;
-  // Double `stride` until few enough checkpoints are left. With strides of 1, 2, 4, 8 and so on,
-  // different runs save checkpoints at the same positions, so we can compare the runs.
+  // Use only powers of two, so that runs stay comparable: a run that saves every 2nd checkpoint and
+  // a run that saves every 4th both have checkpoints 4, 8, 12 and so on.
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
   for (uint64_t i = stride; i <= count; i += stride) {
@@ -195,8 +195,8 @@ Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
     return trail.checkpoints[number * (interval / trail.interval) - 1];
   };
   uint64_t comparable = 0;
-  // Each run saves a hash of its history every so many events, and we can compare only hashes from
-  // the same event. So one interval must be a multiple of the other.
+  // Run `a` saves a hash every `a.interval` events, and run `b` every `b.interval` events. To
+  // compare hashes taken at the same event, we need one interval to be a multiple of the other.
   if (a.interval > 0 && b.interval > 0 && interval % a.interval == 0 &&
       interval % b.interval == 0) {
     comparable = std::min(a.checkpoints.size() / (interval / a.interval),

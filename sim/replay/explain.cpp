@@ -68,11 +68,11 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
   std::vector<InvolvedRequest> involved = violation.requests;
   for (const size_t index : violation.operations) {
     const Operation& operation = result.history[index];
-    // The "exactly-once" check only tells us that a counter has the wrong total. It cannot tell
-    // which increment is to blame. So in that case, we will search the trace for every increment of
-    // this counter.
+    // The "exactly-once" check finds that a counter's total is wrong, but not which increment
+    // caused it. So every increment of that counter is a suspect.
+    const bool match_all_increments = violation.oracle == "exactly-once";
     involved.push_back({client_of_lane(operation.client), operation.invoke_ns, operation.return_ns,
-                        request_words(operation, violation.oracle == "exactly-once")});
+                        request_words(operation, match_all_increments)});
   }
   return involved;
 }
@@ -82,10 +82,13 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
   const LogIndex entry = result.violation->entry;
   const std::string& oracle = result.violation->oracle;
-  // The checks "witness" and "reads" find wrong answers to clients, such as a read that missed a
-  // log entry. To explain such an answer, we show when that entry was committed. For other checks,
-  // or without an entry, there is nothing to show.
-  if (entry == LogIndex(0) || (oracle != "witness" && oracle != "reads")) return nullptr;
+  // Index 0 means that the violation is not about a particular log entry.
+  if (entry == LogIndex(0)) return nullptr;
+  // These two checks detect wrong answers to clients, such as a read that missed a committed log
+  // entry.
+  const bool is_wrong_answer = oracle == "witness" || oracle == "reads";
+  // We show when the entry was committed to explain such an answer. Other checks skip this.
+  if (!is_wrong_answer) return nullptr;
   const std::vector<Story::NodeState>& states = story.node_states();
   const auto commit =
       std::find_if(states.begin(), states.end(),
@@ -131,10 +134,11 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
   return events;
 }
 
-// A client request that played a part in the failure. `words` is the text that identifies the
-// request in the trace. The client waited for the answer from `from_ns` to `to_ns`.
+// A client request that played a part in making the simulated run fail.
 struct Named {
+  // The text that identifies this request in the trace, such as "get c0".
   std::string words;
+  // The client waited for the answer to its request from `from_ns` to `to_ns`.
   int64_t from_ns;
   int64_t to_ns;
 };
@@ -259,11 +263,11 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
 // starts again after each fault or change of leadership.
 bool is_exact_repeat(const std::vector<Named>& named, const Story::Line& line, Deeds& deeds) {
   if (is_landmark({}, line)) deeds.clear();
-  // We show identical lines only kRepeatsShownMax times. But a request involved in the failure may
-  // look just like earlier, harmless requests. Count its lines separately, so that they are still
-  // shown.
-  return ++deeds[{is_named(named, line) ? "involved " + line.who : line.who, line.text}] >
-         kRepeatsShownMax;
+  const bool is_about_failure = is_named(named, line);
+  // Count trace lines about the failure under a separate key. Otherwise, they could be hidden as
+  // repeats of harmless lines with the same text.
+  const std::string key = is_about_failure ? "involved " + line.who : line.who;
+  return ++deeds[{key, line.text}] > kRepeatsShownMax;
 }
 
 // Replaces each series of repeated lines with one line such as "... 5 more like those above".
@@ -385,8 +389,8 @@ int64_t violation_ns(const RunResult& result, const Story& story) {
   if (commit != nullptr && result.violation->oracle == "witness") {
     return commit->at.time_since_epoch().count();
   }
-  // A violation such as a stale read involves several client requests. It becomes visible only when
-  // the last of them ends. So use that time.
+  // A violation such as a stale read becomes visible only when all the client requests involved
+  // have ended. So return the end time of the last request.
   const std::vector<InvolvedRequest> involved = involved_requests(result);
   // If the violation does not concern any client request, use the time at which the run ended,
   // because a run stops at its first violation.

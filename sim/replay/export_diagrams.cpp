@@ -36,8 +36,8 @@ std::string one_word(std::string name) {
 // A vector clock says which events could have influenced a given moment of the run. For example,
 // {n1: 3, n2: 5} means the first three events of n1, and the first five of n2.
 using VectorClock = std::map<std::string, uint64_t>;
-// The vector clock of one node or client over time. Each entry is valid from its time until the
-// time of the next entry.
+// All the values that one node's or client's VectorClock has had. The key is the time at which the
+// clock changed to that value.
 using ClockHistory = std::map<VirtualTime, VectorClock>;
 
 VectorClock clock_at(const ClockHistory& history, VirtualTime at) {
@@ -287,10 +287,10 @@ std::string mermaid_diagram(const RunSpec& spec, const RunResult& result, const 
   shorten(lines);
   SequenceDiagram diagram(spec, story, lines);
   if (result.violation) diagram.add_note_for_all("violation: " + result.violation->message);
-  // Find out whether any trace lines were left out of the diagram. Wherever lines are missing, a
-  // placeholder with the event number 0 stands in their place.
-  const bool is_complete = std::none_of(lines.begin(), lines.end(),
-                                        [](const Story::Line& line) { return line.event == 0; });
+  // Omitted trace lines are replaced by a note such as "... 12 lines in between". Such a note has
+  // the event number 0.
+  const auto is_omission_note = [](const Story::Line& line) { return line.event == 0; };
+  const bool is_complete = std::none_of(lines.begin(), lines.end(), is_omission_note);
   if (!is_complete) {
     diagram.add_note_for_all(
         "This run is too long for a diagram, so some of its events are missing here. If it fails, "

@@ -357,7 +357,8 @@ class Report {
   // says which client sent the request.
   std::string owner_of(uint64_t lane) const {
     const std::optional<NodeId> node = node_of_local_lane(lane, spec_.params);
-    // A local client runs inside the process of a node.
+    // A client that runs inside a node's process is named after that node, as in "n2's local
+    // query".
     if (node) return fmt::format("n{}'s local", node->value());
     return fmt::format("client {}'s", client_of_lane(lane));
   }

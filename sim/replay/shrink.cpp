@@ -31,13 +31,11 @@ constexpr int64_t kEventSlack = 20'000;
 // If a failing run stops failing after we simplify it, retry it with this many other seeds. The
 // simplification may have changed the random timing, so that the run missed the bug only by chance.
 constexpr uint64_t kOtherSeeds = 24;
-// Removing nodes from a failing run can hide the bug by chance, so we retry with other seeds. A run
-// that is already small is quick to simulate, so it gets this many retries, which is more than
-// usual.
+// How many other seeds to try if a bug disappears when we remove nodes from a small failing run.
+// Small runs are fast, so we can afford many tries.
 constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
-// How many events we are willing to simulate when we retry a run with other seeds. For example, a
-// run with 5,000 events is retried 200,000 / 5,000 = 40 times. The minimum is kOtherSeeds retries,
-// however long the run is.
+// When we retry a run with other seeds, all retries together may simulate about this many events.
+// So a run of 5,000 events gets 40 retries.
 constexpr int64_t kEventsForSeeds = 200'000;
 // The maximum number of other seeds to try when a simplified run no longer shows the bug.
 constexpr uint64_t kOtherSeedsMax = 80;
@@ -47,8 +45,8 @@ constexpr uint64_t kSeedsForClients = 4;
 // To simplify a long failing run, we first try to hit the same bug in a short random run. These are
 // the durations that we try, measured in election timeouts.
 constexpr int64_t kSmallerRunTimeouts[] = {15, 30, 60};
-// When we search for a short run with the same failure, we try several run durations. For each
-// duration, we stop after this many seeds or this many simulated events, whichever comes first.
+// To reproduce a bug in a shorter run, we try several run durations. We give up on a duration after
+// kSmallerRunSeedsMax seeds or kEventsForSmallerRun simulated events, whichever comes first.
 constexpr uint64_t kSmallerRunSeedsMax = 1000;
 constexpr int64_t kEventsForSmallerRun = 800'000;
 // A bug that showed up in a long run can often be reproduced in a tiny one, if we try enough seeds.
@@ -62,9 +60,10 @@ constexpr size_t kManyOperations = 8;
 // lower_indexes(), one of the steps that simplify a failing run, needs many simulations. It is too
 // slow for runs with more operations than this.
 constexpr size_t kOperationsForIndexesMax = 64;
-// To make a failing run easier to simplify, all messages sent on a link within an interval of this
-// length get the same random delay. The interval must be much shorter than any timeout, so that the
-// retry of a slow message gets a new delay and does not time out too.
+// While we simplify a failing run, a link picks a new random delay at this interval rather than for
+// each message. Removing one message then does not change the delays of the others.
+//
+// Keep this far below any timeout, or the retry of a slow message could be just as slow.
 constexpr int64_t kSteadyMs = 1;
 constexpr int kSteadyTriesMax = 3;
 // A run has a schedule of times, such as "crash at 100 ms, restart at 300 ms". Tidying up this
@@ -503,6 +502,7 @@ class Shrinker {
 
   uint64_t seeds_worth_trying() const {
     const int64_t seeds = kEventsForSeeds / std::max<int64_t>(1, best_report_.events());
+    // Always allow at least kOtherSeeds retries, however long each run takes to simulate.
     return std::clamp(static_cast<uint64_t>(seeds), kOtherSeeds, kOtherSeedsMax);
   }
 
@@ -654,8 +654,8 @@ class Shrinker {
     return best_.operations.size() > kShortOperationsMax || best_.plan.size() > kShortFaultsMax;
   }
 
-  // Tries random variations of just the end of the failing run, to find a short run with the same
-  // bug. Gives up after about `event_count` simulated events.
+  // Tries to reproduce the bug in a short run, by replaying only the last part of the failing run
+  // with random changes. Gives up after about `event_count` simulated events.
   void restage_the_end(int64_t event_count) {
     // This function tries many runs. Skip it if the failure is a hang, because each run that hangs
     // takes a long time to simulate.
@@ -668,7 +668,7 @@ class Shrinker {
     }
   }
 
-  // ---- One round of attempts to make the failing run smaller
+  // ---- One round of removing faults, operations and clients that the bug does not need
 
   void reduce(Thoroughness thoroughness) {
     silence_noise();
@@ -685,6 +685,8 @@ class Shrinker {
     lower_indexes();
     reduce_operations(thoroughness);
     reduce_noise(thoroughness);
+    // Try to reproduce the bug with fewer nodes. A smaller cluster may miss the bug by chance, so
+    // try many seeds.
     fewer_nodes(kOtherSeedsOfSmallRuns);
     fewer_clients();
     calm_parameters();
@@ -754,7 +756,8 @@ class Shrinker {
       return;
     }
     if (workload.clients() == 1 && workload.pipeline() == 1) return;
-    // First, give all operations to a single client, which executes them one at a time.
+    // Try to reproduce the bug in the simplest way: with a single client that executes all
+    // operations, one at a time.
     RunSpec one = best_;
     std::stable_sort(one.operations.begin(), one.operations.end(),
                      [](const auto& a, const auto& b) { return a.at_us() < b.at_us(); });
@@ -786,10 +789,11 @@ class Shrinker {
     }
     fewer.params.mutable_workload()->set_clients(count_of(used.size()));
     accept_with_any_seed(fewer, kSeedsForClients);
-    // Also try to let each client execute only one operation at a time.
+    // To simplify the failing run, check whether the bug still appears if each client sends only
+    // one request at a time.
     accept_change([](RunSpec& spec) {
-      for (ClientOperation& operation : spec.operations) operation.clear_lane();
       spec.params.mutable_workload()->set_pipeline(1);
+      for (ClientOperation& operation : spec.operations) operation.clear_lane();
     });
   }
 
@@ -828,9 +832,12 @@ class Shrinker {
     // hanging run take longer.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
-    // Switching to the default parameters may hide the bug by chance, so try other seeds as well.
-    // If this has already failed in two earlier rounds, save time and try only the run's own seed.
-    if (accept_with_any_seed(candidate, calm_tries_ < 2 ? kOtherSeeds : 0)) return;
+    // To save time, stop trying extra seeds once two attempts to reproduce the bug with default
+    // parameters have been unsuccessful.
+    const uint64_t extra_seeds = calm_tries_ < 2 ? kOtherSeeds : 0;
+    // With the default parameters, the run may miss the bug just by chance. So retry it with other
+    // seeds.
+    if (accept_with_any_seed(candidate, extra_seeds)) return;
     ++calm_tries_;
     // Resetting all parameters at once went too far: the run no longer fails. So try to reset one
     // group at a time, such as the network parameters or the disk parameters.
@@ -890,9 +897,9 @@ class Shrinker {
   // Tries to shorten the run and its description.
   void shorter() {
     step_ = "healed nodes";
-    // At the end of a run, the simulator restores the nodes in `healed`. By default, it computes
-    // this list from the seed. Try that default, so that we can leave the list out of the scenario
-    // file.
+    // `healed` lists the nodes that are restarted and reconnected at the end of the run. By
+    // default, they are chosen from the seed. If the bug still appears with the default list, the
+    // scenario file can leave the list out.
     accept_change([](RunSpec& spec) { spec.healed = draw_healed(spec.seed, spec.params); });
     step_ = "duration";
     // Make the run end earlier.
@@ -915,9 +922,10 @@ class Shrinker {
       if (best_.plan[position].clients()) {
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_clients(); });
       }
-      // Skip MESSAGES faults. Clearing their list of peers would turn "drop messages to n2" into
-      // "drop messages to everyone".
-      if (best_.plan[position].kind() != MESSAGES) {
+      // A MESSAGES fault needs its list of peers. Without the list, "drop messages to n2" would
+      // mean "drop messages to everyone".
+      const bool needs_peers = best_.plan[position].kind() == MESSAGES;
+      if (!needs_peers) {
         // Try to turn "cut n1 off from n2 and n3" into the simpler "cut n1 off from everyone".
         accept_change([&](RunSpec& spec) { spec.plan[position].clear_peer(); });
       }

@@ -1,6 +1,6 @@
-// A client's request may refer to a log entry, say entry 10. If we simplify a failing run by
-// removing an earlier command, that entry becomes entry 9. These helpers find and update such
-// numbers in the request's text.
+// Some client requests contain a log index, such as "write if the record was last changed by entry
+// 10". If we remove an earlier command from a run, the 10 must become 9. These helpers find and
+// update such numbers.
 #pragma once
 
 #include <cctype>

@@ -42,9 +42,8 @@ int64_t draw_begin_ms(const RunSpec& spec, int64_t end_ms, Dice& dice) {
   return std::max<int64_t>(0, times[static_cast<size_t>(which)] - lead_ms);
 }
 
-// We shorten the failing run `spec` by cutting off everything before `begin_ms`. This function
-// returns the faults for the shortened run. It varies them at random, because we do not know which
-// timing triggers the bug.
+// Returns the faults for a shorter copy of the failing run `spec`. The copy skips everything before
+// `begin_ms`.
 std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice) {
   const Params::Raft& raft = spec.params.raft();
   const int64_t shift_ms_max = dice.one_in(3) ? raft.election_timeout_ms() : raft.heartbeat_ms();
@@ -52,12 +51,16 @@ std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, Dice& dice
   for (Fault fault : spec.plan) {
     Trigger& trigger = *fault.mutable_trigger();
     if (trigger.has_at_ms() && trigger.at_ms() < begin_ms) {
-      // We are shortening the run, so we drop most faults before `begin_ms`. A few of them may
-      // matter, such as membership changes. So keep one now and then, and give it a random time
-      // early in the run.
-      if (!dice.one_in(std::ssize(spec.plan))) continue;
+      // The bug may depend on a fault in the part of the run that we cut off, such as a membership
+      // change. So keep a few of these faults, chosen at random.
+      const bool keep_fault = dice.one_in(std::ssize(spec.plan));
+      if (!keep_fault) continue;
+      // This fault's original time is in the part of the run that we cut off. Move the fault to a
+      // random time near the new start.
       trigger.set_at_ms(dice.between(0, 3 * raft.election_timeout_ms()));
     } else if (trigger.has_at_ms()) {
+      // We do not know which timing triggers the bug. So in half of the cases, move the fault a
+      // little earlier or later.
       const int64_t shift_ms = dice.one_in(2) ? dice.between(-shift_ms_max, shift_ms_max) : 0;
       trigger.set_at_ms(std::max<int64_t>(0, trigger.at_ms() - begin_ms + shift_ms));
     } else {

@@ -43,9 +43,11 @@ bool Directories::accepts(Node& node, const Node& peer, const TallyHost& peer_ho
   uint64_t& known = node.known[peer_host.number()];
   const uint64_t found = peer_host.directory_id();
   if (refuses(node, peer, peer_host)) return false;
-  // The first time we meet one of the group's original members, remember the id of its data
-  // directory. For members that were added later, we get that id from the member list.
-  if (known == 0 && !peer.was_added) known = found;
+  // For a peer that joined the group later, we learn the id of its data directory from the member
+  // list, not from its messages.
+  if (peer.was_added) return true;
+  // On first contact, remember the id of the peer's data directory.
+  if (known == 0) known = found;
   return true;
 }
 
@@ -67,8 +69,8 @@ const Member* Directories::find(const TallyHost& host, const TallyHost& peer) co
 }
 
 std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost*>& running) const {
-  // Find the nodes that are stuck with an outdated member list. Such a node recognizes none of the
-  // other members, and so refuses their connections.
+  // A node accepts connections only from members that it knows. If all of those were replaced while
+  // it was down, the node is stuck. Find such nodes.
   if (running.empty()) return {};
   const auto list_index = [&](const TallyHost* host) {
     return nodes_[host->number()].lists.own().index;
@@ -127,11 +129,11 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // The sender's disk was replaced while this message was in flight. As in a real network, the
   // message may still arrive.
   if (sent_at < sender.disk_since) {
-    // Outside the simulator, a node that learns of the new disk closes its old connection to the
-    // sender, and the message is lost. So deliver the message only if the receiver has not learned
-    // of the new disk yet.
-    return receiver.known[from.number()] != from.directory_id() &&
-           !receiver.lists.contains(from.id(), from.directory_id());
+    const bool knows_of_new_disk = receiver.known[from.number()] == from.directory_id() ||
+                                   receiver.lists.contains(from.id(), from.directory_id());
+    // Drop the message if the receiver knows that the sender's disk was replaced. A real receiver
+    // would have closed the old connection by then.
+    return !knows_of_new_disk;
   }
   if (!accepts(receiver, sender, from) || !accepts(sender, receiver, to)) return false;
   // Real nodes exchange their lists of members when they connect. The simulated network has no
@@ -139,8 +141,8 @@ bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, cons
   // learns the newer one.
   const LogIndex sender_index = sender.lists.own().index;
   const LogIndex receiver_index = receiver.lists.own().index;
-  // For simplicity, a simulated node keeps the list that it learns here even across a restart. A
-  // real node would forget the list, but would soon get it again.
+  // For simplicity, a member list received from a peer survives a restart in the simulator. A real
+  // node would forget the list, but the peer would soon send it again.
   if (sender_index > receiver_index) receiver.lists.add_report(from.id(), sender.lists.own());
   if (receiver_index > sender_index) sender.lists.add_report(to.id(), receiver.lists.own());
   return true;
@@ -154,13 +156,15 @@ void Directories::after_step(const TallyHost& host) {
   const bool is_newly_committed = index > node.committed_index && index <= raft.commit_index();
   if (!is_new && !is_newly_committed) return;
   node.lists.set_own({index, raft.reachable_members()});
-  // The list of members says which data directory belongs to each member. Remember these
-  // directories only once the list is committed, because an uncommitted list can still be undone.
+  // The node uses the new member list at once. But the steps below must wait until the list is
+  // committed, because a new leader can still overwrite an uncommitted list.
   if (!is_newly_committed) return;
   node.committed_index = index;
   node.lists.add_report(kNoNode, node.lists.own());
   node.waits =
       node.was_added && waits_to_join(node.lists.own().members, host.id(), host.directory_id());
+  // Remember the id of each member's data directory. A different id later reveals that the member
+  // has lost its data.
   for (const Member& member : node.lists.own().members) {
     if (member.directory_id != 0) node.known[member.id.value() - 1] = member.directory_id;
   }

@@ -25,8 +25,9 @@ class Directories {
  public:
   explicit Directories(const Params& params);
 
-  // Returns true if a message that `from` sent at `sent_at` reaches `to`. Returns false if either
-  // node refuses the connection, for example because its peer has a new disk.
+  // Returns true if the message that `from` sent at time `sent_at` reaches `to`, and false if
+  // either node refuses the connection. For example, nodes refuse a peer that has lost its data and
+  // restarted with an empty disk.
   bool are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
   // Returns true if `host` may count `peer` towards a quorum. A peer that has lost its data does
   // not count until `host`'s own member list shows that the peer was added again.
@@ -48,8 +49,8 @@ class Directories {
   // Returns true if `peer`'s node id appears in `host`'s own member list, or in a newer list that
   // `host` has received.
   bool has_heard_of(const TallyHost& host, const TallyHost& peer) const;
-  // A node can never reconnect if all members that it knows were replaced while it was down.
-  // Returns which of the `running` hosts are in this situation. The operator must replace them.
+  // Returns the hosts that can never reconnect, because every member they know was replaced while
+  // they were down. The simulated operator must replace these hosts.
   std::vector<uint32_t> left_behind(const std::vector<const TallyHost*>& running) const;
 
  private:

@@ -94,9 +94,9 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     if (request.is_read) {
       message.operation = QueryRequest{.query = std::move(request.bytes)};
     } else {
-      // The idempotency key normally lets the node recognise a repeated request. This request
-      // arrives only once, because we never forward increments to another node. So the key can be
-      // random, and can expire after 1 ms, which keeps snapshots small.
+      // The node remembers each request's key to detect duplicates. This request is never forwarded
+      // and arrives only once, so a random, short-lived key is enough. The short lifetime keeps old
+      // keys from bloating the snapshots.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),
                                              .command = Bytes::passing(request.bytes)};
@@ -203,12 +203,11 @@ class Process final : public SystemNode {
   }
 
  private:
-  // Runs the simulator's checks on every node in this process (one per Raft group), and then sends
-  // the nodes' messages. If one of the nodes has stopped, the whole process ends, as it does in the
-  // real server.
+  // Checks each of this process's Raft nodes for bugs, and then sends their queued messages.
   void end_step() {
     Time deadline = kNever;
     for (size_t i = 0; i < nodes_.size(); ++i) {
+      // If one Raft node has stopped, end the whole process, as the real server does.
       if (!nodes_[i].is_running()) return env_.stop();
       deadline = std::min(deadline, nodes_[i].deadline());
       oracles_[i].after_step({env_.node_id(), start_count_, nodes_[i]});

@@ -83,8 +83,8 @@ class LocalReads {
     // How many log entries were committed when the read began. An answer that claims to be up to
     // date must include all of them.
     LogIndex committed;
-    // A client can ask the node to apply a certain log entry before answering. This field holds
-    // that entry's term and index, or is empty if the client did not ask.
+    // The term and index of a log entry that the node must have applied before it answers this
+    // read. Empty if the client set no such condition.
     Token token;
     // The read index that the node has returned, if any. Once the node has applied the log up to
     // this index, the client can read up-to-date data.
@@ -118,8 +118,8 @@ class LocalReads {
   // One simulated client for each host, indexed by host number. Each client reads from the node on
   // its own host.
   std::vector<Reader> readers_;
-  // The term and index of the newest log entry that any local client has seen in an answer. A
-  // client can send this token with a read, to demand an answer that is at least as new.
+  // The newest log position (term and index) that any local client has seen in an answer. Later
+  // reads can send it to demand data at least that new.
   Token newest_token_;
   // The history of the commit index, oldest first, with one element for each time that it grew.
   std::vector<CommittedAt> committed_;

@@ -62,10 +62,12 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
     if (!vote->granted) node.told_term = std::max(node.told_term, vote->term);
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
-    // While a node has a leader, it must ignore vote requests (thesis §4.2.3), unless they come
-    // from that leader or are part of a leadership transfer.
-    const bool counts = from == node.leader || from == node.arrived_from ||
-                        asked_for_.contains({from, request->term});
+    // True if the candidate is this node's own leader. For example, the leader may have stepped
+    // down and be running for election again.
+    const bool is_from_leader = from == node.leader || from == node.arrived_from;
+    // A node that has a leader must ignore other candidates (thesis §4.2.3), unless the leader has
+    // asked the candidate to take over.
+    const bool counts = is_from_leader || asked_for_.contains({from, request->term});
     if (counts && !request->pre_vote) node.told_term = std::max(node.told_term, request->term);
   }
 }
@@ -78,10 +80,11 @@ void NeedlessElections::on_answer(Watched& leader, NodeId from, Term term, Time 
   if (term != leader.leads_term || leader.answered.empty()) return;
   Time& answered = leader.answered[from.value() - 1];
   answered = std::max(answered, sent_at);
-  // Set the follower's bit if its disk is full, and clear it otherwise. Ignore an old answer that
-  // arrives after a newer one.
   const uint32_t bit = uint32_t{1} << (from.value() - 1);
-  if (sent_at == answered) leader.full = full ? leader.full | bit : leader.full & ~bit;
+  const bool is_newest_reply = sent_at == answered;
+  // Record whether the follower's disk is full. Replies can arrive out of order, so trust only the
+  // newest one.
+  if (is_newest_reply) leader.full = full ? leader.full | bit : leader.full & ~bit;
   // Remember that this follower has reported a damaged log.
   if (repair != 0) leader.damaged |= bit;
 }
@@ -152,11 +155,11 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   watch_disk(host, node);
   if (raft.is_leader()) {
     if (has_noted(host, {NoteKind::members_change_begun, NoteKind::members_changed})) {
-      // The leader has just changed the group's members, so record the new members and skip the
-      // checks for this step. The leader acted on a quorum of the old members, but the checks would
-      // use the new members, and could raise a false alarm.
+      // The leader has just changed the group's membership, so record the new members.
       meet_members(host, node);
     } else {
+      // These two checks count a quorum of the current members. They are skipped right after a
+      // membership change, because the leader may still have counted the old members.
       check_leads_on(host, node, oracles);
       check_room(host, node, oracles);
     }
@@ -257,10 +260,11 @@ void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
 // had a good reason, such as a full disk. `node` is its state from just before.
 void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
                                         Oracles& oracles) const {
-  // A leader may step down when it has lost its quorum. A follower cannot be part of that quorum
-  // while it repairs a damaged log. This check cannot see when a repair ends, so it ignores every
-  // follower that reported damage in this term.
-  if (!is_answered(host, node, /*ignored=*/node.damaged)) return;
+  // Followers do not count towards a quorum while they repair a damaged log. We cannot see when a
+  // repair ends, so assume that it lasts the whole term.
+  const bool has_quorum = is_answered(host, node, /*ignored=*/node.damaged);
+  // Losing contact with a quorum is a valid reason for a leader to step down.
+  if (!has_quorum) return;
   if (has_noted(host, {NoteKind::stepped_down_slow_disk, NoteKind::stepped_down_full_disk,
                        NoteKind::stepped_down_removed})) {
     return;
@@ -277,10 +281,11 @@ void NeedlessElections::check_step_down(const TallyHost& host, const Watched& no
 void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
                                    Oracles& oracles) const {
   if (host.node().last_output().accepted.empty()) return;
-  // A leader must refuse writes if it knows that too many disks are full. So count only the reports
-  // of full disks that it had before this write (`full_before`).
+  // Use only the "disk full" reports that arrived before the leader accepted the write. It could
+  // not have known about later ones.
   const bool has_room = host.node().raft().members().quorum_value<bool>(
       [&](NodeId id) { return (node.full_before >> (id.value() - 1) & 1) == 0; });
+  // The leader was right to accept the write if a quorum of nodes still had disk space.
   if (has_room) return;
   const int full_count = std::popcount(node.full_before);
   oracles.violate("leadership", "a leader takes writes that no quorum has room for",
@@ -294,10 +299,11 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
 // timeout.
 void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
                                        Oracles& oracles) const {
-  // Report a bug if this node is still the leader, although no quorum has answered it within the
-  // last election timeout. Answers from all followers count, even from those that once reported a
-  // damaged log, because the log may have been repaired.
-  if (!is_answered(host, node, /*ignored=*/0)) {
+  // Count replies from every follower. Even one that once reported a damaged log may have repaired
+  // it by now.
+  const bool hears_quorum = is_answered(host, node, /*ignored=*/0);
+  // A leader must step down if no quorum has answered it within the last election timeout.
+  if (!hears_quorum) {
     oracles.violate("leadership", "a leader leads on although no quorum answers it",
                     fmt::format("{} leads term {}; no quorum has answered anything that it sent "
                                 "within the last {} ms",

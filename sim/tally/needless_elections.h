@@ -44,8 +44,8 @@ class Oracles;
 
 class NeedlessElections {
  public:
-  // `timeout` is the shortest possible election timeout. A node that has heard from a leader within
-  // this time must not help to replace this leader.
+  // `timeout` is the minimum election timeout. For this long after hearing from a leader, a node
+  // must not vote for anyone else.
   NeedlessElections(uint32_t node_count, Duration timeout);
 
   // This class does not watch the nodes by itself. The simulator must tell it about each event by
@@ -64,8 +64,10 @@ class NeedlessElections {
   // A node may start an election only if it has won a pre-vote, or if the leader has asked it to
   // take over. This function checks that rule. Call it before each message that `host` sends.
   void on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles);
-  // Call this after each step of the node. Checks that it has not voted against a healthy leader,
-  // stepped down needlessly, or failed to step down.
+  // Call this each time the node has handled an event. Reports a bug if the node:
+  // - voted to replace a healthy leader,
+  // - gave up its leadership for no reason, or
+  // - remained leader although it can no longer commit entries.
   void after_step(const TallyHost& host, Oracles& oracles);
 
  private:
@@ -106,8 +108,8 @@ class NeedlessElections {
     // We need to notice when a leader adds a member. So we keep its previous list of members here,
     // as a bit mask. Bit N stands for node N.
     uint32_t members = 0;
-    // The followers that had reported a full disk to the leader before its current step. Bit 0
-    // stands for node 1.
+    // A bit mask of the followers whose disks the leader knew to be full before it handled the
+    // current event. Bit 0 is node 1.
     uint32_t full_before = 0;
     // For a leader: the followers that have reported a damaged log at any time in this term. Bit 0
     // stands for node 1.

@@ -85,15 +85,15 @@ void SessionOracle::remove_expired() {
 bool SessionOracle::has_room_for(const LogCommand& command) const {
   if (keys_.size() >= command.key_count_max) return false;
   if (command.origin == Origin(0)) return true;
-  // Count the stored keys that share a quota with this request: those from the same IP address, and
-  // for the same kind of request (command or status check).
+  // Each IP address may store only a limited number of request keys, so count how many this address
+  // has. Commands and "was my command executed?" queries are counted separately.
   const auto held =
       static_cast<uint64_t>(std::count_if(keys_.begin(), keys_.end(), [&](const auto& each) {
         return each.second.origin == command.origin &&
                each.second.is_question == command.command.empty();
       }));
-  // Limit the number of keys per IP address. The first limit is fixed. The second shrinks as the
-  // table fills up, so that room is left for other clients.
+  // The number of keys `held` by one IP address must be below a fixed maximum. It must also be
+  // below the number of free slots, to leave room for other clients.
   return held < command.origin_key_count_max && held < command.key_count_max - keys_.size();
 }
 

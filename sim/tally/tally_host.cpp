@@ -212,8 +212,8 @@ std::string TallyHost::lose_write() {
 const Member* TallyHost::find_in(const Members& members) const {
   const Member* member = members.find(id());
   if (member == nullptr) return nullptr;
-  // A node id is reused after a disk is lost. So also compare the data directory ids, to be sure
-  // that `member` is this node.
+  // When a node loses its disk, its replacement gets the same node id but a new directory id. So
+  // compare directory ids to tell the two apart.
   const bool is_same =
       is_listed_node(member->directory_id, directory_id(), /*was_added=*/disk_number_ > 0);
   return is_same ? member : nullptr;

@@ -37,8 +37,8 @@ class TallyHost final : public Host, private tally::Network {
   // Returns true if this host's disk has ever silently lost a write. The node may then lack log
   // entries that it has acknowledged, and the simulator must not report this as a bug in the node.
   bool has_lost_write() const { return lost_index_ != LogIndex(0); }
-  // Lets a restarting node detect lost data. For example, 7 means that the node once wrote its 7th
-  // batch of log entries, so a log with only 5 batches is incomplete.
+  // Returns how many batches of log entries the node is known to have written. If a restarting node
+  // finds fewer on its disk, it has lost data.
   uint64_t known_batch() const { return known_batch_; }
   // The id of the node's data directory. It changes when the fault NEW_DISK replaces the directory.
   uint64_t directory_id() const { return directory_id_; }

@@ -76,10 +76,8 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const Media before = std::move(watched.media);
-  // The term and vote that the restarted node must have, unless it reports them as lost:
-  // - Normally: the last ones that it saved.
-  // - If disk damage erased them: the ones from before the damage, since a backup may have restored
-  //   them.
+  // The term and vote that the restarted node should have: normally the last ones it saved. If disk
+  // damage erased them, expect the values from before the damage, which a backup may have restored.
   const HardState& promised = watched.votes_lost ? watched.lost.hard_state : before.hard_state;
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
   // term.
@@ -90,6 +88,8 @@ void TallyOracles::on_start(const TallyHost& host) {
                           vote == promised.voted_for ||
                           (watched.votes_lost && vote == kForgottenVote);
   const bool forgot = raft.term() < promised.term || (raft.term() == promised.term && !keeps_vote);
+  // Forgetting the term or the vote is a bug, unless the node itself reports that disk damage
+  // destroyed them.
   if (forgot && !raft.votes_lost()) {
     violate("durability", "a restart forgot the term or the vote",
             fmt::format("{} starts with {}; its media held {}", name_of(host),
@@ -281,10 +281,12 @@ void TallyOracles::forget_candidacy(const TallyHost& host, Watched& watched) {
   for (const Watched& other : nodes_) {
     if (&other != &watched) reached = std::max(reached, other.media.hard_state.term);
   }
-  // Erase the votes that this node gave itself in elections that no other node took part in. Those
-  // votes cannot have elected anyone.
-  std::erase_if(watched.votes,
-                [&](const auto& vote) { return vote.first > reached && vote.second == host.id(); });
+  // If a node voted for itself in a term that no other node reached, the vote elected nobody and
+  // can safely be forgotten.
+  std::erase_if(watched.votes, [&](const auto& vote) {
+    const auto& [term, candidate] = vote;
+    return term > reached && candidate == host.id();
+  });
 }
 
 // Called when a damaged node reports that it has lost its term and its vote. Checks that this is
@@ -337,16 +339,17 @@ void TallyOracles::on_media(uint32_t host, std::string_view bytes) {
 
 void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
   Watched& watched = nodes_[host.number()];
-  // A node must not vote or acknowledge entries while it is repairing its damaged log. Test
-  // `watched.repairing` a second time, because check_repair() sets it to false if the repair has
-  // just ended.
+  // The node may have just finished repairing its damaged log. If so, check_repair() clears
+  // `watched.repairing`.
   if (watched.repairing) check_repair(host, watched);
+  // A node that is still repairing its damaged log must not vote or acknowledge entries.
   if (watched.repairing) check_silence(host, envelope.message);
   Term term_shown;
   if (const auto* vote = std::get_if<VoteRequest>(&envelope.message)) {
     if (!vote->pre_vote) {
       term_shown = vote->term;
-      // A request for votes counts as a vote for the node itself.
+      // `host` is asking for votes, which means that it has voted for itself. Check that vote like
+      // any other.
       check_vote_shown(host, watched, vote->term, host.id());
     }
   } else if (const auto* reply = std::get_if<VoteReply>(&envelope.message)) {
@@ -409,8 +412,8 @@ void TallyOracles::check_vote_shown(const TallyHost& host, Watched& watched, Ter
 // Called when the leader asks the node `to` to take over. Checks that the leader's whole log is
 // durable on that node.
 void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
-  // A leader normally waits for `to` to catch up before handing over. A leader that is leaving the
-  // group cannot wait, because it steps down as soon as its removal is committed. So we exempt it.
+  // A leader must normally let its successor catch up before handing over. Don't check this if the
+  // leader is leaving the group: it cannot wait, because it steps down once its removal commits.
   const Members& members = host.node().raft().members();
   const Member* member = members.find(to);
   if (!members.is_voter(host.id()) || member == nullptr) return;
@@ -439,9 +442,8 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const Watched& watc
   if (match == 0) return;
   const std::optional<SnapshotId>& snapshot = host.node().raft().snapshot();
   if (snapshot && reply.match_index <= snapshot->last.index) {
-    // The acknowledged entries are in a snapshot, so check that the disk has a snapshot file that
-    // includes them. A newer snapshot is fine too, because the node may have switched to one since
-    // it created the reply.
+    // The acknowledged entries are in the follower's snapshot, so look for that file on disk. A
+    // newer snapshot counts too, because it may have replaced the file since the reply was created.
     const bool is_covered = host.disk().has_media_file(
         [&](const std::string& name) { return snapshot_index(name) >= reply.match_index; });
     if (is_covered) return;
@@ -484,8 +486,8 @@ void TallyOracles::after_step(const TallyHost& host) {
   const LogIndex first = node.last_output().persist.first_index;
   if (first != LogIndex(0)) check_log(host, watched, first);
   if (first != LogIndex(0) || node.last_output().persist.reset) check_members(host, watched);
-  // Only voters may begin an election. This step may have changed the members, so accept a node
-  // that was a voter before or after it.
+  // Only voters may begin an election. The event just handled may have changed the membership, so
+  // report a bug only if the node was a non-voter both before and after.
   if (!had_vote && !has_vote(host, watched)) {
     violate("members", "a node without a vote begins an election",
             fmt::format("{} asks for votes in term {}, but the members in its log give it no vote",
@@ -612,16 +614,18 @@ MemberChanges TallyOracles::member_changes() const {
 // Returns true if the node is a voter, or was one before a membership change that is not committed
 // yet. Only such nodes may begin an election (Raft thesis §4.2.2).
 bool TallyOracles::has_vote(const TallyHost& host, const Watched& watched) {
+  // Go through the node's member lists from newest to oldest.
   for (size_t i = watched.members_at.size(); i-- > 0;) {
-    const auto& [since, members] = watched.members_at[i];
+    const auto& [list_index, members] = watched.members_at[i];
     // Checking the node id is not enough, because a node that loses its disk is replaced by a new
     // node with the same id. find_in() also compares the id of the data directory, which differs
     // between the two nodes.
     if (members.is_voter(host.id()) && host.find_in(members) != nullptr) return true;
-    // This loop goes through the member lists from newest to oldest. Once a list is committed, the
-    // older ones no longer matter. So stop if the node already knew, before the current event, that
-    // this list is committed.
-    if (since <= watched.commit_index) break;
+    // `watched.commit_index` is the node's commit index from before the event that it has just
+    // handled.
+    const bool was_committed = list_index <= watched.commit_index;
+    // A committed member list replaces all older lists, so there is no need to look further back.
+    if (was_committed) break;
   }
   return false;
 }
@@ -642,8 +646,8 @@ bool TallyOracles::are_quorum(const std::vector<NodeId>& ids) const {
   });
 }
 
-// Checks the timestamp of an entry that appears in a log for the first time. From one entry to the
-// next, timestamps must advance about as fast as the simulated time.
+// The leader puts a timestamp in every log entry. Checks that the gap between a new entry's
+// timestamp and the previous one roughly matches the simulated time that has passed.
 void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const Placed& entry) {
   const Raft& raft = host.node().raft();
   const std::vector<Placed>& earlier = placed_[index.value() - 2];
@@ -673,12 +677,12 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const P
 
 // Checks that a quorum has voted for this new leader.
 void TallyOracles::check_elected(const TallyHost& host, const Watched& watched) {
-  // check_vote_shown() already checks that no node votes twice in one term. That rules out two
-  // leaders in one term, as long as no member has changed and no disk was replaced. So in that
-  // simple case, return early.
-  const bool is_first_group = std::all_of(nodes_.begin(), nodes_.end(),
-                                          [](const Watched& each) { return each.earlier.empty(); });
-  if (watched.members_at.size() == 1 && is_first_group) return;
+  const bool no_disk_replaced = std::all_of(
+      nodes_.begin(), nodes_.end(), [](const Watched& each) { return each.earlier.empty(); });
+  const bool members_unchanged = watched.members_at.size() == 1;
+  // If the voters have never changed, skip counting the votes. check_vote_shown() checks that
+  // nobody votes twice in a term, which then rules out two leaders in one term.
+  if (members_unchanged && no_disk_replaced) return;
   const Raft& raft = host.node().raft();
   std::vector<NodeId> voters{host.id()};
   for (const Member& member : raft.members().all()) {
@@ -809,8 +813,10 @@ void TallyOracles::check_commit(const TallyHost& host, Watched& watched) {
 void TallyOracles::check_lease(const TallyHost& host) {
   const Node& node = host.node();
   const LogIndex known = node.raft().commit_index();
-  // A lease is safe only if no newer leader commits anything before the lease ends.
-  if (known >= committed_index()) return;
+  const bool knows_all_commits = known >= committed_index();
+  // A lease lets a leader answer reads without asking its followers. That is safe only while no
+  // newer leader has committed anything.
+  if (knows_all_commits) return;
   violate("reads", "a lease has not ended when a newer leader commits",
           fmt::format(
               "{} answers reads by its lease in term {}, and knows of {} committed entries; "

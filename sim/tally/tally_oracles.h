@@ -92,8 +92,8 @@ class TallyOracles final : public Oracles {
   void on_gone(const TallyHost& host, NodeId gone) { needless_elections_.on_gone(host, gone); }
   // Call this before a message from the host's node is sent.
   void on_send(const TallyHost& host, const Envelope& envelope);
-  // Tells this class that `bytes` have been synced to the host's disk, so that it knows what the
-  // node has stored. Calls must be in the order of the writes.
+  // Call this whenever data is synced to the host's disk, in the order of the writes. The log
+  // records in `bytes` tell us what the node has stored.
   void on_media(uint32_t host, std::string_view bytes);
   // Call this each time that the host's node has handled an event, such as a message or a timer.
   void after_step(const TallyHost& host);
@@ -106,7 +106,8 @@ class TallyOracles final : public Oracles {
   void on_expired(const SessionId& session, LogIndex index) override;
 
  private:
-  // An entry that was seen in the log of at least one node.
+  // What we remember about each entry that has appeared in any node's log, so that we can compare
+  // other nodes' copies with it.
   struct Placed {
     Term term;
     // A hash over this entry and all entries before it. Two logs with the same hash here are equal
@@ -115,9 +116,8 @@ class TallyOracles final : public Oracles {
     LogTime log_time;
     // The virtual time at which the entry was first seen in a log.
     VirtualTime seen_at;
-    // Timestamps in the log must not advance faster than the simulated time. But the simulator
-    // sometimes sets a host's clock forward. To allow for that, we store the sum of all such jumps,
-    // on all hosts, before this entry was first seen.
+    // The total by which the simulator had set clocks forward, on all hosts, when this entry was
+    // created. Log timestamps may run ahead of simulated time by this much.
     Duration jumped;
   };
   struct Committed {
@@ -187,8 +187,10 @@ class TallyOracles final : public Oracles {
     // True if the host's disk has ever silently lost a write. The simulator then does not count it
     // as a bug if the node lacks entries that it has acknowledged.
     bool lost_write = false;
-    // A host that loses its disk starts again as a new node. But the old node stays a member until
-    // the group removes it. So we keep each old node's last state here, oldest first.
+    // The last state of each node that used to run on this machine, oldest first.
+    //
+    // A machine that loses its disk comes back as a new node. We still need the old node's state,
+    // because it stays a member until the group removes it.
     std::vector<Watched> earlier;
   };
 

@@ -18,8 +18,9 @@
 namespace tally::sim {
 namespace {
 
-// INT64_MAX rounded down to a multiple of 100, for testing overflow. The linearizability checker is
-// fast only if each increment (1, 10, 100 and this one) divides the next. Otherwise it may give up.
+// A huge increment for testing overflow: INT64_MAX rounded down to a multiple of 100. The
+// linearizability checker is slow, and may give up, unless each increment (1, 10, 100 and this one)
+// is a multiple of the one before.
 constexpr int64_t kEdgeDelta = 9'223'372'036'854'775'800;
 
 // Each kind of random choice has its own constant. It is mixed into the random seed, so that the
@@ -116,10 +117,11 @@ Operation::Status CounterWorkload::record(const OperationId& id, const ClientOpe
                                           Ending ending) {
   std::string_view reply = ending.reply;
   const CounterAnswer answer = take_answer(reply);
-  // A pipelined command (an increment followed by a read) has the status kOk even if the increment
-  // was refused. So check the increment's own answer.
+  // A pipelined command contains two operations: an increment, and then a read of the counter.
   const bool pipelined = operation.manner() == ClientOperation::PIPELINED;
   const bool refused = pipelined && answer.error != CounterAnswer::Error::kNone;
+  // A command with several operations reports kOk even if its increment was refused. Record such a
+  // command as rejected.
   if (ending.status == Operation::Status::kOk && refused) {
     ending.status = Operation::Status::kRejected;
   }

@@ -42,9 +42,10 @@ class CounterWorkload final : public Workload {
   std::string reply_text(std::string_view reply) const override;
 
  private:
-  // The name of one counter, and the settings that say how the clients increment it. The settings
-  // are chosen at random before the run.
+  // Describes one counter and how the clients increment it. These settings are chosen at random
+  // before the run.
   struct Name {
+    // The name of the counter, such as "c0".
     std::string text;
     // True if all increments of this counter are negative.
     bool negative = false;

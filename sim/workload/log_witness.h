@@ -56,7 +56,8 @@ class LogWitness final : public Workload {
   void add_requests_to(Story& story) const override;
 
  private:
-  // An operation of a client, and how it has ended.
+  // One operation as its client saw it: the command or query that the client sent, and the answer,
+  // if any.
   struct Seen {
     OperationId id;
     ClientOperation operation;

@@ -111,10 +111,15 @@ class RecordsModel final : public StateMachine {
       }
       std::istringstream stream(plain);
       stream >> verb >> table;
-      // Read the record's id with its optional version: "h1@7" means record h1, version 7. If the
-      // request selects records by label instead, as in "{env = a}@7", there is no id. But there
-      // may still be a version to read.
-      if (begin == std::string_view::npos || text.substr(end + 1).starts_with('@')) stream >> id;
+      // A request selects records either by id, as in "h1", or by labels in braces, as in
+      // "{env = a}".
+      const bool has_id = begin == std::string_view::npos;
+      // Even a request without an id can have a version. It follows the braces, as in
+      // "{env = a}@7".
+      const bool has_only_version = !has_id && text.substr(end + 1).starts_with('@');
+      if (has_id || has_only_version) stream >> id;
+      // Split a word such as "h1@7" into the record id "h1" and the version 7. Either part may be
+      // missing.
       const size_t at = id.find('@');
       if (at != std::string::npos) version = std::stoull(id.substr(at + 1));
       id = id.substr(0, at);
@@ -216,9 +221,9 @@ std::string draw_command(uint64_t random) {
   };
   const bool by_selector = pick(random, 4, 4) == 0;
   std::string target = by_selector ? "{" + draw_selector(random) + "}" : draw_id(random);
-  // Add a random version limit, such as "@57", to one command in four. The command is refused if
-  // the record's version is higher.
-  if (pick(random, 5, 4) == 0) target += fmt::format("@{}", pick(random, 6, 200));
+  const bool is_conditional = pick(random, 5, 4) == 0;
+  // A suffix such as "@57" means: refuse this command if the record's version is higher than 57.
+  if (is_conditional) target += fmt::format("@{}", pick(random, 6, 200));
   const std::string place = fmt::format("{} {}", draw_table(random), target);
   switch (pick(random, 7, 8)) {
     case 0: return "delete " + place;

@@ -18,21 +18,23 @@
 
 namespace tally::sim {
 
-// Generates the commands and queries that the simulator sends to your state machine. LogWitness
-// (sim/workload/log_witness.h) checks the answers. Let your requests use only a few different keys,
-// because bugs tend to appear when clients use the same data.
+// Generates the commands and queries that the simulator sends to your state machine. The answers
+// are checked for you (see sim/workload/log_witness.h).
 struct SimpleWorkload {
+  // Tip: use only a few different keys in your requests, because bugs tend to appear when several
+  // clients access the same data.
+
   // Returns the bytes of a valid random command. The result must depend only on `random`. If you
   // need more random numbers, derive them with draw() (core/draw.h).
   std::function<std::string(uint64_t random)> command = {};
   // The same for a query.
   std::function<std::string(uint64_t random)> query = {};
 
-  // Optional: a simpler, independent version of your state machine, which computes the expected
-  // replies. Only its make_new(), apply() and read() are called.
+  // Optional: a simple, independent implementation of your state machine, used to compute the
+  // expected replies. The simulator calls only make_new(), apply() and read().
   //
-  // The default is a second instance of your state machine. That reveals nodes that disagree, but
-  // not a wrong answer that they all give.
+  // If you leave this empty, your own state machine computes the expected replies. The simulator
+  // then notices when nodes disagree, but not when they all make the same mistake.
   std::unique_ptr<StateMachine> model = {};
 
   // Optional functions that turn a command, a query or a reply into readable text for the trace.

@@ -95,10 +95,11 @@ class Workload {
 
   // Tells the workload that `entry` has just been committed. Called once per entry, in log order.
   virtual void on_commit(const Entry& entry) { static_cast<void>(entry); }
-  // The simulator calls this once for each operation that a client has sent, answered or not. Store
-  // the result, so that it can be checked after the run. Return the operation's status, for the
-  // statistics. This is normally `ending.status`, but can be kRejected if the reply shows a
-  // refusal.
+  // Stores an operation and its result (`ending`), to be checked after the run. Called once for
+  // each operation that a client has sent, even if the client got no answer.
+  //
+  // Returns the status to count in the statistics, normally `ending.status`. An implementation may
+  // return kRejected instead if the reply says that the command was refused.
   virtual Operation::Status record(const OperationId& id, const ClientOperation& operation,
                                    Ending ending) = 0;
   // Called once, after the run. Checks the answers to all recorded operations, and reports wrong
@@ -119,9 +120,10 @@ class Workload {
   virtual std::string command_text(std::string_view command) const = 0;
   virtual std::string query_text(std::string_view query) const = 0;
   virtual std::string reply_text(std::string_view reply) const = 0;
-  // There are two ways to get your clients' requests into the picture that `tallysim report` draws.
-  // Either store them in `result.history` in judge(), or override this function and add them to
-  // `story`. One of the two is enough.
+  // Adds the clients' requests to `story`, so that `tallysim report` can display them.
+  //
+  // There is no need to override this function if the workload already stores its requests in
+  // RunResult::history.
   virtual void add_requests_to(Story& story) const { static_cast<void>(story); }
 };
 

@@ -60,7 +60,10 @@ class Cluster {
   // Called when the host gets an empty disk. The old node has stopped, and no new one runs yet.
   virtual void on_new_disk(const Host& /*host*/) {}
 
-  // ---- Local reads: reads by a client that runs in the same process as a node
+  // ---- Local reads
+  //
+  // Some simulated clients run inside a node's process, and read from that node without using the
+  // network.
 
   // Starts these clients when the run begins.
   virtual void start_local_reads() {}
@@ -69,9 +72,8 @@ class Cluster {
   // Call this at the end of the run. It reports the results of all local (in-process) reads to the
   // checker, which verifies them.
   virtual void finish_local_reads() {}
-  // Creates a local read: a request from a client to the node in its own process, on `host`.
-  // Returns nullopt if local reads have been stopped, or if the system under test does not have
-  // local reads.
+  // Returns a new read request for the node on `host`, from a client in the same process. Returns
+  // nullopt if such reads are not supported, or have been turned off.
   virtual std::optional<Envelope> begin_local_read(const Host& /*host*/) { return std::nullopt; }
 };
 

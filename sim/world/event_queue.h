@@ -55,9 +55,10 @@ enum class EventKind : uint8_t {
   // A node's timer expires. Event::who is the node's host, and Event::a is the timer's serial
   // number. The host ignores the event if a newer timer has replaced this one.
   kTimer,
-  // A node wakes up to handle its waiting input. Event::who is the node's host. Event::a is the
-  // number of times that the node has been started, so that the host can ignore a wake-up from
-  // before a restart.
+  // A node wakes up to handle its waiting input. The event's fields are:
+  // - `who`: the machine on which the node runs.
+  // - `a`: how often the node has been started. This lets us ignore a wake-up that was scheduled
+  //   before a restart.
   kWake,
   // A disk call, such as a write or a sync, completes. Event::who is the host that made the call,
   // and Event::a is the id of the call.
@@ -65,8 +66,8 @@ enum class EventKind : uint8_t {
   // A message arrives at a client. The field `who` is the client. The field `a` is the id of the
   // message in SimNetwork.
   kClientReceive,
-  // A client notices that its connection to a node is broken. `who` is the client. `a` is the id of
-  // the node.
+  // A client notices that its connection to a node is broken. The event stores the client's number
+  // in Event::who, and the node's id in Event::a.
   kClientBroken,
   // It is time for a client thread to send its next request. Event::who is the client's number, and
   // Event::a is the thread's number.

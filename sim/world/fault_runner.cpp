@@ -415,7 +415,8 @@ bool FaultRunner::transfer(const Fault& fault, const Host& to) {
   // A handover can go to a specific node, or to any node. In the second case, the leader chooses
   // its own successor.
   if (lets_leader_choose(fault)) {
-    // If the simulated system cannot choose a successor itself, take the node with the next number.
+    // In some systems, a leader cannot choose the next leader itself. In that case, hand leadership
+    // to the node with the next number.
     const Host& next = *env_.hosts[(leads->number() + 1) % env_.hosts.size()];
     successor = leads->can_choose_successor() ? kNoNode : next.id();
   }
@@ -496,19 +497,20 @@ bool FaultRunner::acts_on(size_t position, uint32_t number) const {
 // Returns true if the host `number` must stay down because of the fault env_.plan[position].
 bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   const Fault& fault = env_.plan[position];
-  // These faults never keep a node down:
-  // - A fault with an ordinal, like "crash at the third sync", because the node restarts right
-  //   away.
-  // - A MESSAGES fault, because it only affects the network.
-  const bool never_keeps_node_down = fault.has_ordinal() || fault.kind() == MESSAGES;
+  // A fault with an ordinal number, such as "crash at the 3rd sync", is defined to restart the node
+  // right after the crash.
+  const bool restarts_at_once = fault.has_ordinal();
+  // A MESSAGES fault affects only the network, so it never keeps a node down.
+  const bool never_keeps_node_down = restarts_at_once || fault.kind() == MESSAGES;
   // Some faults take the node down immediately. Others, such as "crash at the next sync", take it
   // down only once they have been triggered (`hit`).
   const bool down = takes_down(fault) || (ongoing_[position].hit && !never_keeps_node_down);
   return down && acts_on(position, number);
 }
 
-// Configures the host's disk according to all active faults. If several faults limit its speed or
-// space, the strictest limit wins. A fault that crashes the node or fails a sync acts only once.
+// Applies all active faults to the host's disk. If several faults limit its speed or space, the
+// strictest limit wins. One-time faults, such as "fail the next sync" or "crash at the next write",
+// are skipped once they have happened.
 void FaultRunner::set_disk_faults(Host& host) {
   Host::DiskFaults faults;
   Host::CrashPoints points;
@@ -580,7 +582,8 @@ void FaultRunner::after_node_end(Host& host, Host::End end) {
   // the node when that fault ends. But the fault may have ended already, so schedule a restart
   // here.
   if (end == Host::End::kStopped) {
-    // This event does nothing if a fault still requires the node to stay down.
+    // Try to restart the node now. If an active fault requires the node to stay down, it starts
+    // when that fault ends instead.
     env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
   set_disk_faults(host);

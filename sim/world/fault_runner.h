@@ -42,9 +42,8 @@ class FaultRunner {
     // Records which event led to which other event, so that failures can be explained. Null if this
     // record is not needed.
     Story* story;
-    // Some faults run a node's code, for example by restarting the node or asking it for a
-    // snapshot. This function is called afterwards, so that the simulator can check what the node
-    // has done.
+    // FaultRunner calls this after it has made a node do something, such as restart or take a
+    // snapshot, so that the simulator can check the node's behavior.
     std::function<void(Host&)> after_step;
   };
   explicit FaultRunner(Env env);

@@ -141,9 +141,10 @@ bool Host::request_wake() {
   if (grouping_us == 0) return wake_node();
   if (wake_pending_) return false;
   wake_pending_ = true;
-  // Wake the node after a random delay of up to `grouping_us`, so that more input can collect.
+  // Wake the node a little later, so that more messages can arrive and be handled in one batch.
   const uint64_t key = draw_key(env_.params.steady_ms(), env_.queue.now(), ++wake_count_);
   const uint64_t bits = draw(seed_, static_cast<uint64_t>(Stream::kGrouping), number_, key);
+  // Turn the random bits into a delay of at most `grouping_us` microseconds.
   const uint64_t after = scale(bits, static_cast<uint64_t>(us(grouping_us).count()));
   env_.queue.push(env_.queue.now() + Duration(static_cast<int64_t>(after)), EventKind::kWake,
                   number_, start_count_);
@@ -165,8 +166,8 @@ bool Host::end_callback() {
       // The simulator has cut the power during a disk call. Unsynced writes may be lost.
       crash();
     } else {
-      // The node has stopped by itself, so clean up its process. The host still has power, so
-      // unsynced writes survive in the page cache.
+      // The node has exited, but the machine still has power. So use kill(), which removes the
+      // process but keeps unsynced writes in the page cache.
       kill();
     }
     return false;

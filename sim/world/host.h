@@ -120,14 +120,14 @@ class Host : public tally::Clock, private SimDiskHost {
   // Looks up this node in `members`, and returns null if it is not there. By default, a matching id
   // is enough. A subclass may be stricter: in Tally, a node with a new disk is a different member.
   virtual const Member* find_in(const Members& members) const { return members.find(id()); }
-  // Returns true if this host has a node, and that node is not waiting for the leader to repair its
-  // damaged log. Only such nodes can form a quorum.
+  // Returns true if the node's process is alive and is not repairing a damaged log. Only then can
+  // the node be part of a quorum.
   bool has_whole_node() const { return has_node() && !status().is_repairing; }
   // Says when the simulator should crash this host. A crash can happen before a disk write, after a
   // write, before a sync, or after a sync. The enum DiskPoint names these four moments.
   struct CrashPoints {
-    // Each DiskPoint has a flag here. Set a flag to crash the host the next time it reaches that
-    // point.
+    // One flag for each of these moments, indexed by DiskPoint. If a flag is set, the host crashes
+    // the next time that moment comes.
     std::array<bool, 4> next{};
     // The host counts its disk writes and syncs over the whole run. It crashes when a count reaches
     // a number listed here. For example, ordinals[kBeforeSync] = {3} means "crash just before the
@@ -142,9 +142,9 @@ class Host : public tally::Clock, private SimDiskHost {
   // REQUIRES: the host has crashed during a disk call at least once.
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
-  // Each function below passes an event to the node. It returns true only if the node handled the
-  // event immediately and is still alive; last_notes() then says what the node did. If the node
-  // leaves the event for later, to handle it together with others, the function returns false.
+  // Each function below passes an event to the node, and returns:
+  // - true if the node has handled the event and is still alive. last_notes() says what it did.
+  // - false otherwise, for example if the node has queued the event to handle it later in a batch.
 
   bool on_deliver(Packet&& packet);
   bool on_timer(uint64_t generation);
@@ -189,8 +189,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // - kCrashPoint: the simulator crashed the host during a disk call.
   // - kStopped: the node shut itself down, for example because a sync failed.
   enum class End : uint8_t { kNone, kCrashPoint, kStopped };
-  // Returns how the node has ended: by a crash, or by stopping itself. Returns kNone if neither has
-  // happened. Each end is reported only once, so the next call returns kNone.
+  // Returns the reason why the node went down (a crash or its own shutdown), and then clears that
+  // reason. Returns kNone if there is nothing new to report.
   End take_end() { return std::exchange(end_, End::kNone); }
   // The reason why the node refused to start. Empty if the last start succeeded.
   const std::string& refusal() const { return refusal_; }
@@ -218,9 +218,10 @@ class Host : public tally::Clock, private SimDiskHost {
   // Returns what the node reported when it last ran, such as "became leader". These reports appear
   // in the trace.
   virtual const std::vector<Note>& last_notes() const = 0;
-  // A trace line shows a cause and its effect, as in "its timer went off -> became candidate". This
-  // function gets the left side in `causes`, and returns the right side. It may omit details that
-  // the left side already mentions.
+  // Describes for the trace what the node has just done, such as "became candidate".
+  //
+  // `causes` says what made the node act, such as "its timer went off". The result need not repeat
+  // details from `causes`.
   virtual std::string step_text(const std::string& causes) const = 0;
 
   // Returns the current time on this host's own clock, which may be wrong.
@@ -291,9 +292,9 @@ class Host : public tally::Clock, private SimDiskHost {
 
   // The time at which the node's timer should expire, on this host's own clock.
   Time deadline_ = kNever;
-  // The simulated time of the next timer event, or VirtualTime::max() if none is scheduled. The
-  // event may come before the node's deadline: if the node moves its deadline from 100 ms to 150
-  // ms, the event stays at 100 ms.
+  // When the next timer event is due, or VirtualTime::max() if there is none. This can be earlier
+  // than the node's deadline, because we do not reschedule the event each time the node postpones
+  // its deadline.
   VirtualTime timer_at_ = VirtualTime::max();
   // The serial number of the newest timer event. Resetting the timer can leave old events in the
   // queue, so the host ignores any timer event with a different number.

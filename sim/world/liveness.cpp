@@ -84,10 +84,12 @@ void LivenessPhase::complete_healed() {
     healed_.push_back(number);
     whole.push_back(env_.hosts[number]->id());
   }
-  // Can the undamaged nodes elect a leader? They can if they form a quorum. But nodes may have
-  // different member lists, and so different ideas of a quorum. If the nodes are not a quorum in
-  // every list, can_elect_leader() checks whether any candidate could still win with its own list.
-  if (env_.oracles.are_quorum(whole) || can_elect_leader()) {
+  // Nodes may disagree about who the members are. Check whether the undamaged nodes form a quorum
+  // according to every node's member list.
+  const bool quorum_in_all_lists = env_.oracles.are_quorum(whole);
+  // A candidate needs a quorum only of its own member list. So an election may succeed even if some
+  // other node's list has no quorum.
+  if (quorum_in_all_lists || can_elect_leader()) {
     // Some disk damage (a lost term and vote) can be repaired only if all other nodes are healthy.
     // `all` is true if they are.
     const bool all = healed_.size() == env_.hosts.size() && whole.size() + 1 == env_.hosts.size();
@@ -218,7 +220,8 @@ void LivenessPhase::after_event() {
 // they lead, picks the one with the highest term.
 const Host* LivenessPhase::leader() const {
   const Host* found = nullptr;
-  // Skip the frozen hosts. Their status is out of date, and may still say "leader".
+  // Ignore the hosts that were not restored after the faults. They no longer run, so one of them
+  // may still wrongly claim to be the leader.
   for (const uint32_t number : healed_) {
     const Host& host = *env_.hosts[number];
     if (!host.has_node() || !host.status().is_leader()) continue;
@@ -370,8 +373,8 @@ void LivenessPhase::on_deadline() {
 // Returns true if a running, undamaged voter has a higher priority than the leader, and so should
 // become the leader instead.
 bool LivenessPhase::has_better_voter() const {
-  // A node that was removed from the group may still have an old list of members. So use the list
-  // of the node that has applied most of the log.
+  // To find out who the voters are, ask the node that has applied the most entries. Other nodes,
+  // such as removed ones, may have an outdated member list.
   const Host& newest = most_applied();
   if (!newest.has_node()) return false;
   const Members& members = newest.members();

@@ -134,9 +134,9 @@ class LivenessPhase {
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // The time at which the recovering nodes first all had the same log and state, or nullopt if they
-  // have not yet. We need it for a time limit that starts then: if a voter has a higher priority
-  // than the leader, it must take over within that limit.
+  // Once all nodes in `healed_` have the same log and state, the voter with the highest priority
+  // must become leader within a time limit. This is when that limit started, or nullopt if it has
+  // not started yet.
   std::optional<VirtualTime> equal_since_;
 };
 

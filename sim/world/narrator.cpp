@@ -238,9 +238,8 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
-  // A node can answer a read such as "get c0" itself, or just forward the leader's answer. A
-  // forwarded answer shows up among the node's inputs (`causes`) as "... to get c0". If that text
-  // is missing, the node did the read itself, so set `node.read`.
+  // Record whether the node has answered a read ("get ...") from its own data. If its inputs
+  // (`causes`) include an answer to the same request, it has only forwarded the leader's answer.
   node.read |=
       request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
 }

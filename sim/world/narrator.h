@@ -59,8 +59,8 @@ class Narrator {
   // "wakes up", but only if no other cause has been recorded yet. Call it when the node wakes up to
   // handle its input.
   void cause_wake(const Host& host);
-  // The narrator collects a node's inputs, such as "a disk call completed", and prints them after
-  // the node has run. Call this to discard them if the node went down before handling them.
+  // Call this when a node goes down. It discards the inputs that the node received but never
+  // handled, so that they do not appear in the node's next trace line.
   void forget_causes(const Host& host);
   // Writes a trace line that says which inputs the node has just handled and what it did in
   // response. If the node did nothing worth reporting, the line is skipped, unless `always` is
@@ -95,10 +95,10 @@ class Narrator {
   void client_receives(VirtualTime at, const Packet& packet, Duration late_by);
 
   // Adds a line to the trace.
-  // - `who`: the subject of the line, such as "client 0".
-  // - `noise`: set this for a random message loss, so that `tallysim explain` treats it as a
-  //   possible cause of a failure.
-  // - `notes`: any events that the line reports, such as `became_leader`.
+  // - `who`: whom the line is about, such as "client 0".
+  // - `noise`: true if the line reports a randomly lost message. `tallysim explain` then treats the
+  //   loss as a possible cause of a failure.
+  // - `notes`: the kinds of events that the line reports, such as "became leader".
   void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
             std::vector<NoteKind> notes = {});
 

@@ -88,9 +88,9 @@ class Oracles {
   // Call this when the simulator sets a host's clock forward, so that the resulting jump in the
   // log's timestamps is not reported as a bug.
   virtual void on_clock_jump(Duration /*by*/) {}
-  // Call this when a node tells a client that its session has expired. This class then checks that
-  // the session is really no longer open. `index` is the log entry at which the node decided this
-  // (see ClientResponse::index).
+  // Call this when a node answers a client with "session expired". It reports a bug if the session
+  // is in fact still open. `index` is the log index that came with the answer
+  // (ClientResponse::index).
   virtual void on_expired(const SessionId& /*session*/, LogIndex /*index*/) {}
 
  protected:

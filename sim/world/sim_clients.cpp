@@ -192,8 +192,8 @@ void SimClients::on_operation(uint32_t number, uint64_t lane_number) {
       percent(bits(lane.id.lane, lane.id.sequence, kLeave), params_.workload().leave_percent());
   if (leaves && client.client->open_count() == 0) client.client->leave_session();
   if (params_.raft().limits_ms() > 0) {
-    // Test that the timeout can be changed at runtime, as in a real server: use half the timeout
-    // for 25 % of the operations, and the full timeout otherwise.
+    // A real server can change the operation timeout at runtime. To test this, halve the timeout
+    // for 25 % of the operations.
     const int halves = percent(bits(lane.id.lane, lane.id.sequence, kHurry), 25) ? 1 : 2;
     client.client->set_timeouts(ms(params_.workload().attempt_timeout_ms()),
                                 ms(params_.workload().operation_timeout_ms()) * halves / 2);
@@ -214,10 +214,11 @@ void SimClients::on_operation(uint32_t number, uint64_t lane_number) {
 void SimClients::begin_command(uint32_t number, uint64_t lane_number) {
   SimClient& client = clients_[number];
   Lane& lane = client.lanes[lane_number];
+  // A RESUMED operation tests that a client can send a command, restart, and then continue in the
+  // same session.
   if (lane.operation.manner() == ClientOperation::RESUMED) {
-    // The client will restart during this command, and must use the same session before and after
-    // the restart. So open that session first, unless it is already open.
     if (client.kept_session.number != 0) return send_and_restart(number, lane_number);
+    // The client needs a session before it can send its command, so open one first.
     client.client->start(now(), lane_number, Client::OpenSession{session_secret(lane)});
     return;
   }
@@ -253,11 +254,14 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
     const bool is_harmless = lane.operation.has_add() && lane.operation.add() == 0;
     const Duration lifetime =
         is_harmless ? ms(params_.workload().attempt_timeout_ms()) : kKeyLifetimeMax;
-    // A node accepts only so many idempotency keys from one origin (an IP address). We want to test
-    // clients with and without this limit. So odd-numbered clients get their own origin, and the
-    // others get 0, which has no limit.
     const uint32_t number = client_of_lane(lane.id.lane);
-    lane.key = {{key, draw(key, 0)}, lifetime, Origin(number % 2 == 1 ? number : 0)};
+    // A node limits the number of idempotency keys per IP address. Exempt every second client, to
+    // test both with and without this limit.
+    const bool is_exempt = number % 2 == 0;
+    // An Origin is an IP address stored as a number. The special value 0 means that no per-address
+    // limit applies.
+    const Origin origin(is_exempt ? 0 : number);
+    lane.key = {{key, draw(key, 0)}, lifetime, origin};
     execute.identity = lane.key;
   }
   // A REUSED operation makes a deliberate mistake: it sends a new command with the sequence number
@@ -373,8 +377,8 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // The nodes can reject the prober's requests only after committing them. So a rejection also
-  // proves that they can commit, even if it only says that all sessions are in use.
+  // The probe only tests whether the nodes can commit. Even a rejection, such as "all sessions are
+  // in use", proves this: the nodes reject a probe's request only after they have committed it.
   if (prober && response.outcome == Outcome::kRejected) probe_done_ = true;
   // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
@@ -391,9 +395,11 @@ void SimClients::check_expired(SimClient& client, const SessionId& own_session, 
   const bool left = std::any_of(sends.begin(), sends.end(), [](const Client::Send& send) {
     return std::holds_alternative<CloseSessionRequest>(send.request.operation);
   });
-  // If the client has lost its session without asking to close it, verify that the session has
-  // really expired.
-  if (!left && client.client->session() != own_session) oracles_.on_expired(own_session, index);
+  // A client also loses its session by asking to close it (`left`). That is not an expiry.
+  const bool was_told_expired = !left && client.client->session() != own_session;
+  // A node has told the client that its session has expired. Report a bug if the session is in fact
+  // still open.
+  if (was_told_expired) oracles_.on_expired(own_session, index);
   // The client has a separate session for commands that must survive its restart. A node may have
   // failed one of these commands with "session expired". If so, check that the node told the truth
   // about that session.
@@ -490,9 +496,9 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (has_sessions_ || done.outcome == Outcome::kOk) {
-        // The cluster has answered the test command, so it works. With sessions, even an error
-        // proves this, because the client keeps retrying until the command is committed.
-        // It would not be enough to see the session open: a broken leader might drop all commands.
+        // The test command was committed, so the cluster works. With a session, even an error
+        // proves this, because the client retries until its command is committed. Just opening a
+        // session would not prove it, because a broken leader might still drop all commands.
         probe_done_ = true;
       } else if (!probe_done_) {
         // The test command did not get through, so try again with a new command. Do not resend the
@@ -510,13 +516,13 @@ void SimClients::flush(uint32_t number) {
   queue_.push(at, EventKind::kClientTimer, number, ++client.timer_generation);
 }
 
-// If a command has ended with an unknown outcome, asks the nodes whether it was executed. The
-// client does this only for commands with an idempotency key (ClientOperation::KEYED), and only
-// once. Returns true if it has asked.
+// Asks the nodes whether a command with an unknown outcome was executed. Returns false, without
+// asking, if the client has asked before. Only KEYED operations, which have an idempotency key, are
+// asked about here.
 bool SimClients::ask_outcome(const Client::Done& done, SimClient& client, Lane& lane) {
-  const bool asks = lane.operation.manner() == ClientOperation::KEYED && !lane.originally_sent_at &&
-                    done.outcome == Outcome::kUnknown;
-  if (!asks) return false;
+  const bool is_keyed = lane.operation.manner() == ClientOperation::KEYED;
+  const bool has_asked_before = lane.originally_sent_at.has_value();
+  if (!is_keyed || has_asked_before || done.outcome != Outcome::kUnknown) return false;
   lane.originally_sent_at = done.first_sent_at;
   client.client->start(now(), done.operation_id,
                        Client::Execute{.command = {}, .identity = lane.key});

@@ -60,8 +60,8 @@ class SimClients {
   // Checks that the cluster works again, by sending a test command to `nodes`. Gives up if there is
   // no answer within `limit`.
   void probe(Duration limit, std::vector<NodeId> nodes);
-  // Returns true once the test command sent by probe() is committed, even if the state machine
-  // rejected it. Also returns true if the command cannot be sent because all sessions are in use.
+  // Returns true once the cluster has proved that it works, by committing a request from probe().
+  // The answer does not matter: even a rejection or "all sessions are in use" counts.
   bool probe_done() const { return probe_done_; }
 
   void on_receive(uint32_t client, const Envelope& envelope);
@@ -137,13 +137,11 @@ class SimClients {
   struct SimClient {
     std::optional<Client> client;
     std::vector<Lane> lanes;
-    // Nodes must reject a different command that reuses a sequence number. To test this, we keep
-    // the client's newest request, and sometimes reuse its number. This applies only to the
-    // client's normal session, not to the one that it keeps across restarts (`kept_session`).
+    // The client's newest request in its normal session (not `kept_session`). The client sometimes
+    // reuses its sequence number for a different command, to test that the nodes reject this.
     ExecuteRequest newest;
-    // To test the nodes, the client sometimes breaks the rules and sends a new command with its
-    // previous sequence number (ClientOperation::REUSED). It does this at most once per sequence
-    // number. This flag is true if it has already done so for the latest number.
+    // True if the client has already reused its newest sequence number for a different command. It
+    // makes this deliberate mistake at most once per number, to test the nodes.
     bool newest_reused = false;
     // A session that survives a simulated restart of the client. It lets the client retry its
     // command safely after the restart. `kept_session.number` is 0 if the session is not open.

@@ -218,11 +218,13 @@ bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskSta
   if (frozen_) return false;
   host_.disk_point(is_sync(call) ? DiskPoint::kBeforeSync : DiskPoint::kBeforeWrite, name);
   if (frozen_) return false;
-  // Identify this call by its file (`key`) and its serial number within that file (`ordinal`).
-  // There is no file (`slot` is kNone) if the file is missing, or if the call acts on the
-  // directory, as a rename does. Such calls use the directory's counter.
-  const uint64_t key = slot == kNone ? 0 : files_[slot].key;
-  const uint64_t ordinal = slot == kNone ? directory_ordinal_++ : files_[slot].ordinal++;
+  // A call has no file if it acts on the directory, as a rename does, or if the file does not
+  // exist.
+  const bool has_file = slot != kNone;
+  const uint64_t key = has_file ? files_[slot].key : 0;
+  // Give this call a serial number. Each file counts its own calls, and calls without a file share
+  // the directory's counter.
+  const uint64_t ordinal = has_file ? files_[slot].ordinal++ : directory_ordinal_++;
   // Give the simulator a chance to inject an error into this disk call.
   if (faults_asked_ && status == DiskStatus::kOk) status = host_.disk_fault(call, key, ordinal);
   if (is_sync(call) && sync_fails_ && status == DiskStatus::kOk) {
@@ -340,9 +342,9 @@ void SimDisk::sync(std::string_view name, DiskToken token) {
   enqueue(DiskCall::kSync, slot, token, status, covered);
 }
 
-// Until the file is synced, a crash can undo a write or truncation. So this function only adds the
-// change to the file's unsynced changes.
-// REQUIRES: the caller has just called begin() and appended the data to file.dirty_data.
+// Records a write or truncation as unsynced, so that a simulated crash can still undo it.
+// REQUIRES: the caller has just numbered this change with SimDisk::begin(), and appended its data
+// to file.dirty_data.
 void SimDisk::add_dirty(File& file, uint64_t offset, uint64_t bytes, uint64_t size_after,
                         bool is_write) {
   Dirty dirty;

@@ -118,8 +118,8 @@ enum class DiskAspect : uint8_t {
   kCrashSector,
   // The choice of a file's size after a crash.
   kCrashSize,
-  // How many unsynced directory changes survive a crash. This is chosen at random. For example, if
-  // a file was created and then renamed, the crash may undo nothing, the rename, or both changes.
+  // The random choice of how many unsynced directory changes survive a crash. For example, if a
+  // file was created and then renamed, the crash may undo nothing, the rename, or both.
   kCrashNames,
 };
 
@@ -288,7 +288,7 @@ class SimDisk final : public Disk {
     uint64_t offset = 0;
     // How many bytes of the file this write or truncation changes, starting at `offset`.
     uint64_t bytes = 0;
-    // The data itself is stored in File::dirty_data, starting at this offset.
+    // The position in the buffer File::dirty_data at which the bytes of this write begin.
     uint64_t data = 0;
     // The size of the file after the write or truncation.
     uint64_t size_after = 0;
@@ -387,8 +387,8 @@ class SimDisk final : public Disk {
     uint64_t offset = 0;
   };
   Spot spot(uint64_t place, std::string_view prefix) const;
-  // Updates the record of how far into the file the damage reaches. `end` is the offset just after
-  // the newly damaged bytes.
+  // Remembers where the last damaged byte of `file` is. Call this after damaging some bytes, with
+  // `end` set to the offset just after them.
   static void strike(File& file, uint64_t end) { file.struck_end = std::max(file.struck_end, end); }
   // Returns true if the range [begin, end) overlaps an unreadable sector.
   bool is_spoiled(const File& file, uint64_t begin, uint64_t end) const;

@@ -92,15 +92,16 @@ void SimDisk::settle(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
-// Updates the statistics on lost and partly lost writes after a crash or a failed sync. Looks only
-// at the file's first `count` unsynced changes.
-// REQUIRES: surviving_sectors_[i] says how many sectors of the change file.dirty[i] survived.
+// Adds to the statistics on writes that a crash or a failed sync has lost, completely or in part.
+// Looks only at the first `count` elements of file.dirty.
 void SimDisk::count_losses(const File& file, size_t count) {
   for (size_t i = 0; i < count; ++i) {
     const Dirty& dirty = file.dirty[i];
     if (!dirty.is_write || dirty.bytes == 0) continue;
     const uint64_t sectors =
         (dirty.offset + dirty.bytes - 1) / kSectorBytes - dirty.offset / kSectorBytes + 1;
+    // The caller must have set surviving_sectors_[i] to the number of this write's sectors that
+    // reached the disk.
     if (surviving_sectors_[i] == 0) {
       ++losses_.writes_lost;
     } else if (surviving_sectors_[i] < sectors) {
@@ -130,14 +131,15 @@ SimDisk::Spot SimDisk::spot(uint64_t place, std::string_view prefix) const {
   for (const Name& entry : media_names_) {
     if (entry.name.substr(0, prefix.size()) != prefix) continue;
     candidates.emplace_back(entry.name, entry.file);
-    // Only bytes before the newest write are candidates for corruption. A node would silently drop
-    // a corrupted newest write, assuming that a crash had interrupted it.
-    total += std::min<uint64_t>(files_[entry.file].newest_offset, files_[entry.file].media.size());
+    const File& file = files_[entry.file];
+    // Corrupt only bytes before the file's newest write. Even a correct node cannot detect
+    // corruption in that write, because it looks like a write interrupted by a crash.
+    total += std::min<uint64_t>(file.newest_offset, file.media.size());
   }
   if (total == 0) return {};
   std::sort(candidates.begin(), candidates.end());
-  // Convert `place` to a file and an offset. For example, if two files have 100 candidate bytes
-  // each, 130 means offset 30 in the second file.
+  // Treat the bytes that may be damaged as one long array, and `place` as an index into it. With
+  // two files of 100 bytes each, 130 means offset 30 in the second file.
   uint64_t left = place % total;
   for (const auto& [name, slot] : candidates) {
     const File& file = files_[slot];
@@ -305,9 +307,8 @@ void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // Stop simulating damage in this file until it is written again. The simulator damages only bytes
-  // before `newest_offset`, the start of the newest write, so 0 means no bytes at all. The old
-  // value is unreliable, because we may have just erased that write.
+  // The simulator must never corrupt a file's newest write, but after erasing data we no longer
+  // know which write that is. The value 0 protects the whole file until it is written again.
   files_[slot].newest_offset = 0;
 }
 

@@ -106,8 +106,8 @@ void SimNetwork::record(NetworkAspect effect) {
 }
 
 bool SimNetwork::is_forced(NetworkAspect aspect) const {
-  // Forcing corruption (kCorrupt) also forces serialization (kCodec), because otherwise there would
-  // be no bytes to corrupt.
+  // If a test demands that a message is corrupted, the message must be serialized (kCodec).
+  // Otherwise, there would be no bytes to corrupt.
   if (aspect == NetworkAspect::kCodec) aspect = NetworkAspect::kCorrupt;
   return (forced_mask_ >> static_cast<int>(aspect) & 1) != 0;
 }

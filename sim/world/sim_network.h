@@ -168,8 +168,8 @@ class SimNetwork {
     // The name of the message type.
     std::string what;
   };
-  // Activates a rule for disturbing messages. If several rules match a message, only the one that
-  // was activated first applies.
+  // Adds a rule that makes the network lose, delay or duplicate certain messages. If several rules
+  // match a message, only the oldest rule applies.
   void strike(Strike strike) { strikes_.push_back(std::move(strike)); }
   void end_strike(uint64_t id);
   bool has_struck() const { return !struck_.empty(); }

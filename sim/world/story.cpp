@@ -115,11 +115,11 @@ void Story::see_host(const Host& host) {
   node_states_.push_back(now);
 }
 
-// `text` describes something about a host, such as its open sessions. This function records the
-// text, but only if it has changed since last time.
+// Records one part of a host's state, such as its open sessions, as text. `topic` says which part.
 void Story::see_detail(const NodeState& state, Topic topic, std::string text) {
   const auto number = static_cast<size_t>(topic);
   std::string& latest = latest_details_[state.host][number];
+  // Record only changes: skip the text if it equals the last one for this host and topic.
   if (text == latest) return;
   latest = text;
   details_[number].push_back({state.event, state.at, state.host, std::move(text)});

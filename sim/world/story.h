@@ -41,11 +41,11 @@ class Story {
     VirtualTime at;
     std::string who;
     std::string text;
-    // True if this line reports a fault, such as a crash, or a randomly lost message. `tallysim
-    // explain` uses this to shorten its output: it skips most lines before the first fault or loss.
+    // True if this line reports a fault, such as a crash or a random message loss. To keep its
+    // output short, the command `tallysim explain` skips most lines before the first fault.
     bool is_fault = false;
-    // The node's actions that this trace line reports, such as NoteKind::became_leader. Empty if
-    // the line reports none.
+    // A node reports each important action, such as becoming leader, in a "note". This lists the
+    // kinds of notes in this trace line, if any.
     std::vector<NoteKind> notes = {};
 
     bool tells(NoteKind kind) const {
@@ -92,8 +92,8 @@ class Story {
   enum class Topic : uint8_t { kMembers, kFollowers, kSessions, kUnsyncedFiles };
   static constexpr size_t kTopicCount = 4;
 
-  // One detail of a host's state as text, such as its list of open sessions. A new Detail is
-  // recorded whenever the text changes.
+  // Records that one part of a host's state, such as its list of open sessions, has changed. `text`
+  // describes the new value.
   struct Detail {
     uint64_t event = 0;
     VirtualTime at;

@@ -295,9 +295,8 @@ void World::after_step(Host& host) {
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;
-  // Does this run have a "calm" period, one without planned faults? If so, its clients were meant
-  // to get answers in that period, but random message loss can prevent that. Only such runs are
-  // extended.
+  // Some runs have a "calm" period without planned faults, so that the clients can get answers.
+  // Random message loss can still prevent that, so these runs may get extra time.
   const bool has_calm = params.faults().calm_start_ms() > 0 || params.faults().calm_end_ms() > 0;
   const bool has_random_clients = spec_.operations.empty() && params.workload().clients() > 0;
   const bool has_answers = clients_.counts().ok + clients_.counts().rejected > 1;

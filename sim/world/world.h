@@ -39,18 +39,20 @@
 namespace tally::sim {
 
 // Everything that determines a simulated run, and the options for recording it.
-//
-// REQUIRES: params_error() and complete_plan() find no error in this RunSpec.
-// REQUIRES: the list `healed` below contains only ids of existing nodes, and no id twice.
 struct RunSpec {
   // If you add a field that affects the simulation, add it to RunRequest in scenario.proto too.
   // Otherwise, runs in child processes will not get it.
   uint64_t seed = 0;
+  // The run's settings, such as the number of nodes.
+  // REQUIRES: they are valid, which you can check with params_error().
   Params params;
+  // The faults to inject, such as crashes and partitions.
+  // REQUIRES: they are valid, which you can check with complete_plan().
   std::vector<Fault> plan;
   // The ids of the nodes that must make progress at the end of the run, when all faults are over.
   // The simulator restarts and reconnects them for this test. If the list is empty, it chooses the
   // nodes at random.
+  // REQUIRES: all these nodes exist, and no id appears twice.
   std::vector<int64_t> healed;
   // Particular messages that the network must lose, delay, duplicate or corrupt, in addition to
   // those that it picks at random.
@@ -149,7 +151,8 @@ struct RunResult {
   // can make an election impossible, for example by damaging so many logs that no majority can
   // vote. This flag is true if the lack of progress was excused for that reason.
   bool liveness_excused = false;
-  // The number of the event in which the first fault of the plan began, or 0 if none began.
+  // The simulator numbers all events of a run 1, 2, 3 and so on. This is the event in which it
+  // injected the first fault of the plan, or 0 if it injected none.
   uint64_t first_fault_event = 0;
   // The random choices that this run made, such as which messages were lost, so that another run
   // can repeat them. Filled only if RunSpec::record is true.

@@ -3,8 +3,8 @@
 
 namespace tally::sim {
 
-// Decides the verdict on the run. Checks the answers that the clients received, and then checks
-// that the run has tested something.
+// Decides whether the run has passed. The clients must have received correct answers, and the run
+// must not be trivial, for example one that committed nothing.
 void World::judge() {
   clients_.finish();
   cluster_->finish_local_reads();
@@ -24,12 +24,13 @@ void World::judge() {
 void World::judge_vacuity() {
   uint64_t fired = 0;
   for (const uint64_t count : faults_.fired()) fired += count;
-  // These counts include not only the clients' requests, but also one health check that the
-  // simulator sends at the end of the run. So we require at least two answers.
-  const SimClients::Counts& counts = clients_.counts();
+  const uint64_t answer_count = clients_.counts().ok + clients_.counts().rejected;
+  // One answer may belong to the simulator's own health check at the end of the run. So only a
+  // second answer proves that a client got one.
+  const bool clients_got_answer = answer_count >= 2;
   if (result_.committed_count == 0 && cluster_->has_status()) {
     result_.reason = "nothing was committed in the safety phase";
-  } else if (counts.ok + counts.rejected <= 1) {
+  } else if (!clients_got_answer) {
     result_.reason = "no operation of a client was compared";
   } else if (!spec_.plan.empty() && fired == 0) {
     result_.reason = "no fault of the plan fired";

@@ -239,8 +239,8 @@ TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   for (size_t i = 0; i < history.size(); ++i) history[i].client = i;
   const CheckResult result = check_history(history, {});
   EXPECT_EQ(result.verdict, Verdict::kOk) << result.reason;
-  // Check that the search was short. A counter value that is high enough to reject the smallest of
-  // the 200 increments rejects them all. So the checker has to find only one such value.
+  // One counter value explains all 200 rejections: if it is too high for the smallest increment, it
+  // is too high for all of them. So the checker should need one short search, not 200.
   EXPECT_LT(result.states_visited, 1000u);
 }
 

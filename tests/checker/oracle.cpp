@@ -50,9 +50,10 @@ class CounterOracle {
     return true;
   }
 
-  // Returns true if the operations that are not in `done` can be executed in an order that explains
-  // their answers. `done` has one bit set for each operation that was already executed. `value` is
-  // the counter's value at this point.
+  // Returns true if the remaining operations can be put in an order in which each one returns its
+  // recorded result.
+  // - `done`: bit i is set if operation i was already executed.
+  // - `value`: the counter's current value.
   bool visit(size_t done, int64_t value) {
     // To save time, try each set of operations only once. If "A, B" led nowhere, so will "B, A",
     // because both leave the counter at the same value.

@@ -47,9 +47,9 @@ struct TestCase {
 // result is deterministic for each seed.
 TestCase make_small_case(uint64_t seed);
 
-// Generates a random history of `op_count` operations in which all answers are correct. If
-// `like_simulator` is true, the increments resemble those of the simulator's clients (see
-// draw_simulator_shape()).
+// Generates a random history of `op_count` operations in which all answers are correct. Set
+// `like_simulator` to imitate the simulator's workload, in which a counter only counts up or only
+// counts down.
 TestCase make_long_case(uint64_t seed, int64_t op_count, bool like_simulator);
 
 // Formats the history and its options as text, for the messages of failing tests.

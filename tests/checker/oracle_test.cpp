@@ -111,8 +111,8 @@ TEST(CheckerOracle, AgreesOnSmallHistories) {
     for (size_t culprit : result.culprits) EXPECT_LT(culprit, small.history.size());
     if (!result.culprits_contradict) continue;
     ++contradiction_count;
-    // The checker blames a few operations (the culprits) whose answers contradict each other. To
-    // verify this, erase the answers of all other operations. The history must still be incorrect.
+    // Verify that the operations that the checker blames (the culprits) really contradict each
+    // other: their results alone must make the history invalid.
     const TestCase open = with_only_culprits(small, result.culprits);
     if (oracle_accepts(open.history, open.options)) {
       ++disagreement_count;

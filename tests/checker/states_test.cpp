@@ -35,10 +35,8 @@ class CheckerStates : public testing::Test {
   void SetUp() override {
     next_.clear();
     space_.make_start(direct_);
-    // Build `detour_`, in which the counter has gone from 0 to 1 and back to 0. The tests compare
-    // it with the initial state, `direct_`, in which the counter is also 0. We start from a copy,
-    // and take two steps. In each step, expand_closure() adds the possible next states, and
-    // keep_from() picks one.
+    // Copy the initial state (counter = 0), and apply a +1 and a -1 to the copy. This gives the
+    // tests two states with the same value, but reached in different ways.
     detour_ = direct_;
     space_.expand_closure(detour_, 0);
     keep_from(detour_, 1, kClassCount);
@@ -56,7 +54,8 @@ class CheckerStates : public testing::Test {
   // The state in which the checker's search starts: the counter is 0, and no increment has been
   // applied.
   Layer direct_;
-  // Another search state in which the counter is 0, reached by adding 1 and subtracting 1.
+  // The state of the checker's search after it has applied a +1 and a -1, so that the counter is
+  // back at 0.
   Layer detour_;
   Layer next_;
 };
@@ -87,7 +86,8 @@ TEST_F(CheckerStates, VariantsBeyondTheLimitAreDropped) {
 // counter at 3, so all three must have succeeded. The third +1 starts at time `last_invoke`.
 CounterOps ops_behind_three(int64_t last_invoke) {
   CounterOps ops;
-  // The answered increment took the counter from 3 to 5, and returned at time 10.
+  // Add a successful increment that takes the counter from 3 to 5. It starts at time 0, and returns
+  // at time 10.
   ops.completed.push_back({.pre = 3, .post = 5, .invoke = 0, .ret = 10, .index = 0});
   // The counter starts at 0, so all three unanswered +1 increments are needed to reach 3.
   for (uint32_t i = 1; i <= 3; ++i) {
@@ -100,8 +100,8 @@ CounterOps ops_behind_three(int64_t last_invoke) {
   return ops;
 }
 
-// Three clients each add 1, and the last of them starts at time `last_invoke`. Another client has
-// seen the value 3 by time 10. Returns 1 if the checker accepts this history, and 0 otherwise.
+// Tests whether three +1 increments can take the counter from 0 to 3 by time 10, if the third
+// starts at time `last_invoke`. Returns the number of solutions that the checker finds: 1 or 0.
 size_t several_lead_up(int64_t last_invoke) {
   const CounterOps ops = ops_behind_three(last_invoke);
   const CheckOptions options;
@@ -126,8 +126,8 @@ size_t several_lead_up(int64_t last_invoke) {
 
 TEST(CheckerDirectedSteps, EqualOnesAreUsedTogether) {
   EXPECT_EQ(several_lead_up(0), 1u);
-  // The answered increment returned at time 10. An increment that is invoked later than that cannot
-  // have taken effect before it.
+  // A client saw the effect of an increment by time 10. That is possible (1) if the increment
+  // started at time 10, but impossible (0) if it started at time 11.
   EXPECT_EQ(several_lead_up(10), 1u);
   EXPECT_EQ(several_lead_up(11), 0u);
 }

@@ -51,9 +51,8 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   EXPECT_EQ(validate_history(history), "");
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) is open");
-  // Swap the order of the client's two operations: history[1] now runs first, from time 0 to time
-  // 0. Then history[0] starts at time 0, and never returns. This is valid, because an operation
-  // that starts just as the previous one ends does not overlap it.
+  // Let history[1] end at time 0, exactly when the same client starts history[0]. The history must
+  // be valid, because operations that only touch do not overlap.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");
@@ -148,11 +147,11 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // The verifier must reject the order {0, 3, 1}, because it puts operation 3 (on counter "c2")
-  // between operations 0 and 1 (both on "c"). Such an order could hide a wrong answer. Operation 0
-  // raises "c" to 1, but the verifier starts again from 0 when it comes back to "c". So if the get
-  // (operation 1) wrongly returns 0, that answer would look correct.
+  // Make the read (operation 1) return a stale 0. A verifier that has forgotten the counter's value
+  // would assume 0, and miss this error.
   history_[1].value = 0;
+  // Operations 0 and 1 use the same counter, but operation 3 uses another. So the verifier must
+  // reject an order that puts 3 between them.
   expect_wrong({0, 3, 1}, "do not stand together");
 }
 

@@ -26,11 +26,12 @@ CONFIG = (f"snapshot_log_bytes: {SNAPSHOT_LOG_BYTES}\nkept_log_bytes: {KEPT_LOG_
 # Each node has two queues of messages for each of the other two nodes, and each queue may contain
 # up to 16 MiB (net/README.md).
 PEER_QUEUES_BYTES = 2 * 2 * 16 * MIB
-# The memory that one log entry needs, in bytes:
-# - ENTRY_BYTES: the fixed overhead (core/raft/entry.h, plus malloc).
-# - ENTRY_DATA_BYTES: the minimum size of its data, including a 20-byte counter name
-#   (core/counter/operations.h).
-ENTRY_BYTES, ENTRY_DATA_BYTES = 56, 32
+# How many bytes of memory each log entry needs in addition to its data: the struct in
+# core/raft/entry.h, plus malloc's overhead.
+ENTRY_BYTES = 56
+# A log entry's data has at least this many bytes. This includes 20 bytes for the counter's name
+# (core/counter/operations.h).
+ENTRY_DATA_BYTES = 32
 # How many bytes a node may use for each waiting request, and for each answer that a client has not
 # read yet.
 WAITING_BYTES, ANSWER_BYTES = 1024, 512

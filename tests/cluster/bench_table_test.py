@@ -88,9 +88,9 @@ def main():
     results = {OURS: runs(2000, 1000, 3000), THEIRS: runs(1000, 500, 1000, syncs=None)}
     lines, compared, verdicts = line(results, ">=", 2)
     expect(len(lines), 3, "lines")
-    # The benchmark table divides our speed by the competitor's, separately for each round. So a
-    # round in which both are slow does no harm. The ratios are 2, 2 and 3, so the table must show
-    # the median 2 and the range 2..3.
+    # In the three rounds, our speed divided by theirs is 2000/1000, 1000/500 and 3000/1000. The
+    # table must show the median and the range of these ratios, so that a slow round does not
+    # distort the result.
     expect(compared[1], "2.00 x theirs (2.00..3.00)", "ratio")
     expect(verdicts[1:], [">= 2: reached", ""], "at the bound")
     expect("2,000" in lines[1] and "1,000..3,000" in lines[1], True, "median and spread")

@@ -299,8 +299,8 @@ def main():
     parser.add_argument("--clients", type=int, default=16)
     parser.add_argument("--rate", type=int, default=2000)
     arguments = parser.parse_args()
-    # Find out which faults are possible on this computer. Some need a private network namespace, so
-    # this call may restart the program inside one.
+    # Find out which faults we are permitted to inject on this computer. Warning: this call may
+    # restart the whole script in a private network namespace, which some network faults need.
     options = permitted()
     try:
         with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:

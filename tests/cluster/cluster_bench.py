@@ -118,8 +118,7 @@ class Bench:
         self.binaries = arguments.binaries
         self.home = home
         # Maps (workload, tested system) to a list of results, one for each repetition of the
-        # benchmark. The special key "floors" holds the lowest latencies that this computer allows:
-        # those of a bare disk sync and a bare network round trip.
+        # benchmark. The special key "floors" holds this computer's bare disk and network latencies.
         self.results = {}
         self.missing = []  # measurements that were not possible, and the reasons
         self.has_redis = shutil.which("redis-server") and shutil.which("redis-benchmark")
@@ -163,6 +162,8 @@ class Bench:
                 for name, system, port in self.turned(reads):
                     self.take_redis(GET, name, system, port, self.get_load)
             self.say("floors")
+            # Measure the "floors": the latency of a bare disk sync and of a bare network round
+            # trip. No system can be faster on this computer.
             self.results.setdefault("floors", []).append(
                 loads.floors(self.binaries, self.home, 500 * self.arguments.seconds))
             for outstanding, (clients, pipeline) in NATIVE.items():

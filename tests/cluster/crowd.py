@@ -205,8 +205,10 @@ class Increments:
             connection.setblocking(False)
             self.connections[connection.fileno()] = connection
         self.free = collections.deque(self.connections)
-        # The batches of increments that are not fully answered yet, by file descriptor. Each value
-        # is a list: [time of sending, number of missing answers, number of accepted increments].
+        # Maps a connection's file descriptor to its unfinished batch of increments, as a list:
+        # - [0]: when the batch was sent.
+        # - [1]: how many increments are still unanswered.
+        # - [2]: how many have been answered with success.
         self.batches = {}
         self.rests = {}  # the incomplete answer at the end of the data, by file descriptor
         self.accepted = 0

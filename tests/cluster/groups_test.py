@@ -147,8 +147,8 @@ def test_leaders_are_spread_and_their_heartbeats_travel_together():
                  "heartbeats")
         writes = cluster.metric("tally_socket_writes_total") - writes
         messages = cluster.metric("tally_sent_messages_total") - messages
-        # A node leads four groups, and should send their four heartbeats to a peer in one socket
-        # write. Require an average above three, to leave a margin.
+        # Each node leads four Raft groups, and should combine their four heartbeats to a peer into
+        # one socket write. To leave a margin, require only more than three messages per write.
         expect(messages > 3 * writes, f"{messages} messages in {writes} writes")
 
 

@@ -122,10 +122,10 @@ def test_a_key_counts_once():
         refused = ("inc", "empty", "-1", "--once", "order-4711", "--min", "0")
         cluster.ctl(*refused, code=5)  # the counter would fall below 0
         cluster.ctl("inc", "empty", "5")
-        # Repeat the refused increment by -1 with the same idempotency key. The cluster must return
-        # the refusal that it stored for this key, although the counter is now high enough. The
-        # error message must say that this is the answer to the first attempt.
+        # Retry the refused decrement with the same idempotency key. It would succeed now, but the
+        # cluster must repeat its original refusal.
         said = cluster.ctl(*refused, code=5).stderr
+        # The error message must tell the user that this is the stored answer to an earlier attempt.
         expect("the answer to the first increment with this key" in said, said)
         outcome = ("outcome", "stock", "--once")
         said = cluster.ctl(*outcome, "order-4711").stdout
@@ -381,8 +381,8 @@ def test_a_damaged_node_meets_a_replaced_leader():
 
 
 def test_a_change_that_needs_a_damaged_node_is_refused():
-    # A node that has lost its whole log can be repaired only while all other voters are up. This
-    # test uses that rule to keep node 4 damaged: it stops node 5, and then deletes node 4's log.
+    # This test needs a node that stays damaged. So it deletes node 4's log, and keeps node 5 down:
+    # the cluster repairs a lost log only while all other voters are up.
     with Cluster(BIN, nodes=5, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.ctl("inc", "hits")
@@ -461,8 +461,8 @@ def test_a_paused_node_meets_new_members():
         cluster.wait_leader()
         cluster.ctl("transfer", "2", code=None)
         cluster.pause(3)
-        # Node 3 is paused, and must miss the log entry that will add node 4. So write 700 entries
-        # first: the leader stops sending to a follower that has so many unacknowledged entries.
+        # The leader keeps sending to the paused node 3 until too many messages are unanswered.
+        # Write enough entries to reach that limit, so that node 3 misses the addition of node 4.
         cluster.ctl("bench", "--clients", "1", "--operations", "700")
         cluster.join(4)
         cluster.ctl("members", "add", f"4={cluster.address(4)}")
@@ -624,8 +624,8 @@ def test_members_changes_are_refused_with_a_reason():
         cluster.join(down)
         plan = cluster.ctl("--json", "members", "replace", str(down),
                            f"{down}={cluster.address(down)}", "--plan").stdout
-        # Once the dead node is replaced, the group can survive one failure again. The last step of
-        # the printed plan must say so.
+        # `plan` lists the steps for replacing the dead node. After the last step, the group must be
+        # able to survive the failure of one node again.
         expect(json.loads(plan)["steps"][-1]["may_fail"] == 1, plan)
         cluster.ctl("inc", "hits")
 
@@ -897,9 +897,9 @@ def test_a_full_disk_frees_what_it_can():
         flags = (*FAST, "--config", config.name)
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
-            # Write 140,000 entries, which fill several log files. The node will later have to
-            # delete these files to recover from a full disk. One file is not enough, because the
-            # first freed blocks only refill the file system's reserve for root.
+            # Fill several log files, so that the node can later free disk space by deleting them.
+            # Deleting just one would not help, because the file system reserves the first freed
+            # blocks for the root user.
             cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
             # Do not fill the disk while the node is still preparing its next log file (wal-*.new).
             # On a full disk, the node would delete the unfinished file, and the disk would have
@@ -1106,8 +1106,8 @@ def test_the_file_node_and_the_log_are_of_one_directory():
             another.wait_equal()
             another.kill(node)
             shutil.copy(another.data(node) / "NODE", data / "NODE")
-        # The error message must show the ids of both data directories: the original one, and the
-        # one from which we copied a file. Read these ids.
+        # Read the directory ids from the old and the new NODE file, because the error message must
+        # show both.
         ids = [re.search(r"directory_id: (\d+)", file.read_text())[1]
                for file in (whole / "NODE", data / "NODE")]
         # Stop the peers, so that the node fails with the error that we want to test ("files of two
@@ -1227,9 +1227,8 @@ def test_an_outdated_directory_is_noticed_and_repaired():
 
 
 def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
-    # Node 3 is restored from an old backup, and cannot tell by itself that log entries are missing.
-    # Node 2 must tell it, because each node remembers how long its peers' logs were. This test
-    # checks that node 2 still remembers after being killed and restarted.
+    # Each node remembers how long its peers' logs are, so that it can warn a peer that was restored
+    # from an old backup. This test checks that the node still remembers after a crash.
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.wait_equal()
@@ -1245,10 +1244,12 @@ def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
         cluster.ctl("inc", "hits")
         cluster.kill(1)
         cluster.kill(3)
-        # Replace node 3's data with the old copy. Node 1 stays down, so only node 2 can tell node 3
-        # that it has lost log entries.
+        # Restore node 3 from the backup that we made earlier, so that it loses its newest log
+        # entries.
         shutil.rmtree(cluster.data(3))
         shutil.copytree(cluster.home / "copy", cluster.data(3))
+        # Restart node 2, which has saved how long node 3's log was. Node 1 stays down, so only node
+        # 2 can tell node 3 that entries are missing.
         cluster.start(2)
         wait_for(lambda: cluster.status()[1]["role"] in ("follower", "candidate"), "node 2 runs")
         cluster.start(3)
@@ -1561,9 +1562,9 @@ def test_a_read_without_a_majority_fails_fast():
 
 def test_dev_cluster():
     """Tests the commands of `./dev cluster` in the way in which README.md describes them."""
-    # Pick a random base port, from which tools/dev/cluster.py computes all of the cluster's ports.
-    # They must stay above 61,000, where clashes with other tests or the operating system are
-    # unlikely. Some are up to 1,700 below `base`, so the range starts at 62,800.
+    # Use only ports above 61,000, which are unlikely to clash with other tests or the operating
+    # system. tools/dev/cluster.py computes all ports from one base port. Its Redis ports are about
+    # 1,700 below the base, so leave room for them.
     base = random.SystemRandom().randrange(62_800, 64_400)
     with tempfile.TemporaryDirectory() as home:
         environment = dict(os.environ, TALLY_CLUSTER_DIR=home, TALLY_CLUSTER_PORT=str(base))

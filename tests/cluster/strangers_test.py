@@ -72,8 +72,8 @@ def test_idle_connections_lock_out_nobody():
             with connect(cluster.redis_ports[leader], "127.0.0.1") as client:
                 client.sendall(b"INCR hits\r\n")
                 expect(client.recv(100) == b":2\r\n", "others can count with Redis clients")
-            # Repeat the attack from 127.0.0.1, the address of the honest clients. Now the node
-            # cannot tell the attacker's idle connections from theirs.
+            # An attacker opens 300 idle connections from 127.0.0.1. The honest clients use the same
+            # address, so the node cannot tell them from the attacker.
             for connection in occupy(cluster.ports[leader], hello, 300, "127.0.0.1"):
                 stack.enter_context(connection)
             # The normal clients are now locked out, but `tallyctl status` must still work.
@@ -194,13 +194,13 @@ def test_one_address_cannot_take_all_sessions():
 
 
 def test_urgent_data_does_not_stall_a_connection():
-    # Send "PI", one byte of TCP out-of-band ("urgent") data, and "NG". The node is paused
-    # meanwhile, so all of this is waiting when it resumes. Its first read still returns only "PI",
-    # because a read stops at urgent data. The node must read again to get "NG".
+    # The node must answer a PING that has a byte of TCP "urgent" data in the middle. A socket read
+    # stops at such a byte, even if more data is waiting, so the node must read twice.
     with Cluster(BIN, flags=FAST, redis=True) as cluster:
         cluster.wait_leader()
         with connect(cluster.redis_ports[1]) as client:
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            # Pause the node, so that all the data is already waiting when the node first reads.
             cluster.pause(1)
             client.sendall(b"PI")
             client.sendall(b"!", socket.MSG_OOB)
@@ -334,19 +334,21 @@ def test_a_few_addresses_cannot_take_all_keys():
         expect(taken == [19, 10, 5, 2], f"{taken}")
         expect(cluster.ctl("inc", "hits", "--once", "mine").stdout == "37\n", "others have room")
         expect(fill(14) == 1, "the last key")
-        # There is no room for another idempotency key, so this increment is refused.
+        # The cluster's table of idempotency keys is now full. Prepare an increment with a new key,
+        # "lost", which the cluster must refuse.
         lost = ("inc", "hits", "--once", "lost")
         # tallyctl may reach the leader directly or through a follower. The exit code can differ
         # between these cases, but the error is always "keys_full". So check only the error message.
         said = cluster.ctl("--timeout-ms", "2000", *lost, code=None).stderr
         expect("keys_full" in said, said)
         cluster.wait_equal()
-        # The cluster has refused the increment for lack of space. Asking what happened to that
-        # increment must still work. This needs space too: `tallyctl outcome` stores the key, so
-        # that a delayed increment with this key cannot be applied later.
+        # `tallyctl outcome` asks whether an increment was applied. It must work even when the table
+        # of idempotency keys is too full for more increments.
         said = json.loads(cluster.ctl("--json", "outcome", "hits", "--once", "lost", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
         cluster.wait_equal()  # every node checks the limits with its own copy of the keys
+        # `tallyctl outcome` has reported this increment as not applied. To keep that true, the
+        # cluster has stored the increment's key, and refuses any late copy.
         said = cluster.ctl(*lost, code=5).stderr
         expect("never_applied" in said, said)
 

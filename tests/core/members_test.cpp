@@ -47,12 +47,13 @@ TEST(Members, ANodeThatLostItsDataIsNotTheSameNode) {
   EXPECT_FALSE(accepts_directory(7, 8, /*was_added=*/true, /*waits=*/false));
   EXPECT_TRUE(accepts_directory(7, 8, /*was_added=*/true, /*waits=*/true))
       << "a node that waits to be added must accept the node that has replaced a lost one";
-  // A first argument of 0 means that this node has never met the peer, and so does not know which
-  // id the peer's data directory should have.
-  EXPECT_TRUE(accepts_directory(0, 8, /*was_added=*/false, /*waits=*/false));
-  EXPECT_FALSE(accepts_directory(0, 8, /*was_added=*/true, /*waits=*/false))
+  // A node remembers the id of each peer's data directory. For a peer that it has never met, this
+  // id is 0.
+  constexpr uint64_t kNeverMet = 0;
+  EXPECT_TRUE(accepts_directory(kNeverMet, 8, /*was_added=*/false, /*waits=*/false));
+  EXPECT_FALSE(accepts_directory(kNeverMet, 8, /*was_added=*/true, /*waits=*/false))
       << "it may take the place of a member that has voted";
-  EXPECT_TRUE(accepts_directory(0, 8, /*was_added=*/true, /*waits=*/true));
+  EXPECT_TRUE(accepts_directory(kNeverMet, 8, /*was_added=*/true, /*waits=*/true));
   EXPECT_FALSE(accepts_directory(7, 8, /*was_added=*/false, /*waits=*/true))
       << "the peer has lost its disk, and nobody has replaced it";
 }
@@ -75,8 +76,8 @@ TEST(MemberLists, AReportOnlyAddsNodes) {
   // So its report about node 4 must be ignored.
   lists.add_report(NodeId(3), {LogIndex(9), {{.id = NodeId(4), .directory_id = 44}}});
   EXPECT_TRUE(lists.find(NodeId(4)).empty());
-  // A peer's new list of members replaces the one that it reported before. Node 2 now reports an
-  // empty list, so its earlier claim about node 3 must be forgotten.
+  // Earlier, node 2 sent us a list of members that included node 3. Now it sends an empty list,
+  // which must replace the old one.
   lists.add_report(NodeId(2), {LogIndex(900), {}});
   EXPECT_FALSE(lists.contains(NodeId(3), 99));
   // Earlier, a peer claimed that log entry 9 makes node 3 a member. Now we get entry 9 ourselves,
@@ -295,13 +296,15 @@ TEST_F(RaftMembers, AChangeThatNeedsANodeWhoseProcessHasEndedIsRefusedAtOnce) {
   EXPECT_EQ(members(3), Members(members_of({1, 3})));
 }
 
-// Right after an election, the leader does not know which nodes are up. A membership change that
-// needs a dead node would get stuck. So the leader counts only on voters that have answered it.
+// A new leader refuses a membership change until a majority of the proposed voters has answered it.
+// If they were down, the change would get stuck.
 TEST_F(RaftMembers, ANewLeaderReliesOnlyOnVotersThatHaveAnsweredIt) {
   group.isolate(3);
   group.step(1, {Transfer{NodeId(2)}});
   group.run(20ms);
   ASSERT_TRUE(group.raft(2).is_leader());
+  // Node 3 has not answered the new leader, so it may be down. Without node 3, the voters {2, 3}
+  // would have no majority.
   EXPECT_EQ(group.change_members(2, members_of({2, 3})),
             "the leader is new, and has not heard from enough voters yet: try again in a moment");
   EXPECT_EQ(group.change_members(2, members_of({1, 2})), "");
@@ -389,10 +392,10 @@ TEST_F(RaftMembers, ARemovedVoterCanLeadUntilTheChangeIsCommitted) {
   // Node 1 restarts before node 2 has the second entry.
   group.drop(1, 2);
   group.restart(1);
-  // Check that the restart does not leave the group stuck. Node 2 cannot be elected yet, because
-  // its log is shorter than node 1's. So node 1 must lead once more and finish the change. Then
-  // node 2, the only remaining voter, becomes leader.
+  // Node 2 cannot win an election yet, because its log is shorter than node 1's. Give node 1 time
+  // to become leader and finish the membership change.
   group.run(10s);
+  // Node 2 is now the only voter, so it must have become the leader.
   EXPECT_EQ(group.leader(), 2u);
   EXPECT_EQ(members(2), Members(members_of({-1, 2})));
 }
@@ -460,16 +463,19 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   EXPECT_EQ(next.data_at(3, last.index.value()), "kept");
   EXPECT_NE(next.data_at(3, last.index.value() + 1), "lost");
 
-  // Grow the group back to three nodes. A minus sign means that the node joins without a vote at
-  // first.
+  // Add nodes 4 and 5 as non-voters (marked by a minus sign), so that they can copy the log before
+  // they get a vote.
   ASSERT_EQ(next.change_members(3, members_of({3, -4, -5})), "");
   next.run(500ms);
+  // Nodes 4 and 5 have caught up with the leader. Make them voters, so that the group has three
+  // voters again.
   ASSERT_EQ(next.change_members(3, members_of({3, 4, 5})), "");
   next.run(500ms);
+  // Node 5 would refuse invalid membership changes. So this check also proves that the log entries
+  // from form_new_group() are valid.
   EXPECT_EQ(next.raft(5).members(), Members(members_of({3, 4, 5})));
   // Check that replication works again: the leader, node 3, must have copied its whole log to the
-  // new node 5. This also proves that the membership changes that we forced into that log are
-  // valid, because node 5 would refuse invalid ones.
+  // new node 5.
   EXPECT_EQ(next.log_terms(5), next.log_terms(3));
 
   // Node 3 has formed a new group without node 1, which was believed to be dead. Now node 1 comes

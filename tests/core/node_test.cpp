@@ -516,9 +516,9 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   request(4, ExecuteOnceRequest{
                  {0, 4}, milliseconds(10), increment_command({.name = "hits", .delta = 1})});
   expect_answer(4, Outcome::kNotApplied, Reason::kKeysFull);
-  // Expect the follower to ask the leader to close a nonexistent session. The only purpose of this
-  // request is to add a log entry. Without new entries, old idempotency keys are never cleaned up,
-  // and the follower's table of keys would stay full.
+  // Expired idempotency keys are deleted only when a new log entry is applied. To get such an
+  // entry, the follower must send the leader a harmless request: closing a session that does not
+  // exist.
   const auto* forwarded = last_to<ClientRequest>(2);
   ASSERT_NE(forwarded, nullptr);
   EXPECT_TRUE(std::holds_alternative<CloseSessionRequest>(forwarded->operation));
@@ -655,8 +655,8 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
     pass(config_.raft.heartbeat_interval);
     keep_leading();
     if (storage_.in_flight_) sync();
-    // After ten idle heartbeats, the node must add one empty write to its log, as proof that the
-    // previous write was completed.
+    // After ten heartbeat intervals without new entries, the node must make a second, empty write.
+    // Writes never overlap, so it proves that the first write finished.
     EXPECT_EQ(count(), i < 9 ? 1u : 2u) << i;
   }
   EXPECT_TRUE(storage_.writes_.back().entries.empty());
@@ -690,9 +690,8 @@ TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   // nonzero id for this repair.
   EXPECT_NE(stored.repair, 0u);
 
-  // Each time a node repairs its log, it picks an id, and the leader must copy this id into its
-  // messages. Build a heartbeat with the wrong id that says "your log is repaired once you have
-  // entry 1". The node must not believe it.
+  // Build a heartbeat that tells the node to end its log repair at entry 1. The node must not obey,
+  // because the heartbeat carries the id of a different repair.
   append.entries.clear();
   append.prev_log_index = LogIndex(1);
   append.prev_log_term = Term(4);
@@ -826,7 +825,8 @@ TEST_F(NodeTest, AReadIndexCoversAllThatWasAnsweredBefore) {
 // The leader and that follower are already a majority.
 TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   lead_with_session();
-  // Node 2 wants to serve a read, and asks how much of the log it must apply first.
+  // Node 2, a follower, wants to serve a read. It asks the leader for the commit index, so that it
+  // does not return stale data.
   receive(2, ClientRequest{5, true, /*forwarded=*/true, ReadIndexRequest{Term(1)}});
   ASSERT_NE(last_to<ClientResponse>(2), nullptr);
   EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 5u);
@@ -1202,11 +1202,12 @@ TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
     const uint64_t passed = last_to<ClientRequest>(3)->request_id;
     receive(3,
             ClientResponse{.request_id = passed, .outcome = Outcome::kRejected, .reason = reason});
-    // Expect "rejected" if the counter would go out of bounds (kRefused). The session stores this
-    // answer, so a duplicate of the request fails too. Expect "unknown" for the other errors,
-    // because they do not prove that the increment was never executed.
-    const bool of_request = reason == Reason::kRefused;
-    expect_answer(id, of_request ? Outcome::kRejected : Outcome::kUnknown, reason);
+    // kRefused means that the counter would go out of bounds. The leader remembers this answer, so
+    // no copy of the request can succeed.
+    const bool surely_failed = reason == Reason::kRefused;
+    // The follower may report "rejected" only if the error proves that the increment was never
+    // executed. Otherwise, it must report "unknown".
+    expect_answer(id, surely_failed ? Outcome::kRejected : Outcome::kUnknown, reason);
   }
 }
 
@@ -1293,7 +1294,8 @@ TEST_F(NodeTest, AnswersMayComeInAnyOrderAndTwice) {
     receive(3, success(passed[i], static_cast<int64_t>(i)));
   }
   for (const uint64_t id : {1u, 2u, 3u}) {
-    // Each request must have exactly one answer. If it has two, answer() itself fails the test.
+    // Check that the request was answered. The helper answer() also checks that it was not answered
+    // twice.
     ASSERT_NE(answer(id), nullptr);
     EXPECT_EQ(value(id), static_cast<int64_t>(id) - 1);
   }
@@ -1519,8 +1521,8 @@ TEST_F(NodeTest, ALeadersSnapshotReplacesLogAndState) {
   EXPECT_EQ(node_->state().applied_index(), LogIndex(10));
 }
 
-// The node receives a snapshot that is labelled with a wrong log index or a wrong hash. It must not
-// install this snapshot, because it could then neither continue its log nor restart.
+// A node must ignore a snapshot that is labelled with the wrong log index or hash. Installing it
+// would break the node's log, and make the next restart fail.
 TEST_F(NodeTest, ASnapshotThatIsNotWhatItClaimsIsIgnored) {
   start();
   follow(2);

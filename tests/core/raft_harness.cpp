@@ -147,9 +147,10 @@ void RaftCluster::sync(NodeNumber number, size_t count) {
   step(number, {Synced{synced}});
 }
 
-// Makes the node's oldest `count` writes durable, and sends the messages that were waiting for
-// them. Each write has a serial number. Returns the serial number of the last finished write, which
-// the caller must report to the node.
+// Completes the node's oldest `count` disk writes, and sends the messages that waited for them.
+//
+// Returns the serial number of the last completed write. The caller must tell the node that this
+// write is now durable.
 uint64_t RaftCluster::finish_writes(Node& node, size_t count) {
   uint64_t synced = 0;
   for (; count > 0 && !node.writes.empty(); --count) {

@@ -96,8 +96,8 @@ class RaftCluster {
   // Advances the clock to the node's next deadline, and wakes the node. For a follower or
   // candidate, this deadline is its election timeout.
   void timeout(NodeNumber node);
-  // A node refuses to vote while it believes that its leader is alive. This function advances the
-  // node's clock until it would vote again, but stops before its election timeout.
+  // A node refuses to vote shortly after hearing from its leader. This function advances its clock
+  // past that period, but not so far that it starts an election.
   void lapse(NodeNumber node);
   // Lets time pass on all nodes. Every message arrives immediately, in the order of sending.
   void run(Duration duration);

@@ -1032,11 +1032,11 @@ TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
   cluster.step(1, {Transfer{NodeId(2)}});
-  // Drop the message that tells node 2 to take over, so that the transfer fails. The leader must
-  // still not trust its lease, because for all it knows, the message is only delayed. If it
-  // arrived, node 2 would become leader and commit writes before the lease has ended.
+  // Drop the message that tells node 2 to take over, so that the leadership transfer fails.
   cluster.drop(1, 2);
   cluster.run(1100ms);
+  // Node 1 still leads, but must not trust its read lease. Its "take over" message might only be
+  // delayed, so node 2 could become leader and commit writes at any time.
   ASSERT_EQ(cluster.leader(), 1u);
   ASSERT_TRUE(cluster.propose(1, "a"));
   cluster.deliver_all();

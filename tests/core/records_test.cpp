@@ -81,12 +81,12 @@ TEST(Records, RefusesCommandsForRecordsThatHaveChanged) {
   EXPECT_EQ(execute(records, "merge hosts a@1 env=qa"), "version=3 count=1");
   EXPECT_EQ(execute(records, "delete hosts a@1"),
             "refused: the record 'a' was changed after version 1: it has version 3");
-  // A refused delete must remove nothing, so the hash of all records must stay the same. "{}@2"
-  // means "all records, provided that none has changed since version 2". One record (`a`) has
-  // changed, so the command must not even delete the unchanged one (`b`).
   const uint64_t hash = records.hash();
+  // This command means "delete all records, unless one of them has changed since version 2". Record
+  // `a` has changed, so the command is refused.
   EXPECT_EQ(execute(records, "delete hosts {}@2"),
             "refused: the record 'a' was changed after version 2: it has version 3");
+  // A refused delete must remove no records at all, so their hash must stay the same.
   EXPECT_EQ(records.hash(), hash);
   EXPECT_EQ(execute(records, "delete hosts {env=prod}@2"), "version=4 count=1");
   EXPECT_EQ(execute(records, "put hosts b@2 env=prod"),

@@ -138,15 +138,15 @@ class Model {
   // Returns true if the table of idempotency keys has room for the key of `step`.
   bool has_room_for_key(const Step& step) const {
     if (keys_.size() >= step.count_max) return false;
-    // Each client address may use only a limited number of idempotency keys. Count how many this
-    // address has used. Questions ("was my command applied?") have their own limit, so they are
-    // counted separately.
+    // Count the idempotency keys that this client's address already uses. Each address has two
+    // separate limits: one for keys stored by increments, and one for keys stored by "was it
+    // applied?" queries.
     const auto held = static_cast<uint64_t>(std::ranges::count_if(keys_, [&](const auto& each) {
       const bool was_question = each.second.done.result.reason == Reason::kNeverApplied;
       return each.second.origin == step.origin && was_question == step.request.asks;
     }));
-    // An address may add a key only while it holds fewer keys than the table has free places. So it
-    // cannot fill the whole table. Address 0 has no limit.
+    // One client address must not fill the whole table. So it may take only about half of the
+    // available slots, and at most kOriginKeyCountMax. The special address 0 is exempt.
     return step.origin == 0 ||
            held < std::min<uint64_t>(step.count_max - keys_.size(), kOriginKeyCountMax);
   }

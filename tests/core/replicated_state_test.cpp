@@ -336,9 +336,12 @@ TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 2), ok(1));
   EXPECT_EQ(add_once({0, 2}, {.delta = 1}, 1000, 2), ok(2));
   now_ = 11;
-  // Reuse the expired key while the table is over its limit. The node must not delete the key and
-  // then refuse the command. The key is its only record that the first increment happened.
-  EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, 1), ok(3)) << "the limit is lower now";
+  // The table holds two idempotency keys. Lower its limit to one, so that it stays full even if the
+  // expired key is deleted.
+  const uint64_t key_count_max = 1;
+  // Reusing an expired key must succeed even in a full table. If the node deleted the key and then
+  // refused, it would lose its only record of the first increment.
+  EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, key_count_max), ok(3)) << "the limit is lower now";
 }
 
 TEST_F(ReplicatedStateTest, WhoAsksForAnOutcomeSettlesIt) {
@@ -533,7 +536,8 @@ class StateHashTest : public ReplicatedStateTest {
     swap();
     opened();
   }
-  // Exchanges the two states, so that the following commands go to the other one.
+  // The test helpers send all commands to `state_`. Swapping it with `other_` lets a test send
+  // commands to the second state machine.
   void swap() { std::swap(state_, other_); }
   // The tests compare the hashes of two states to see whether their counters are equal. But a hash
   // also covers the answers that a state has cached for retries. This function clears these answers

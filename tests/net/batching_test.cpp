@@ -142,10 +142,9 @@ TEST_F(BatchingTest, WaitsForFewConnectionsOnly) {
 // for.
 TEST_F(BatchingTest, WaitsForNobodyWhenNobodyWasAnswered) {
   turn(microseconds(0), 200, 100);
-  // The leader commits the entries, but sends no replies to clients (the last argument is 0). For
-  // example, the clients may have sent these requests to an earlier leader, so they are not waiting
-  // for this one.
-  turn(microseconds(300), 200, 200, true, true, 0);
+  // The leader commits the entries, but has no clients to answer. This can happen if it inherited
+  // the entries from an earlier leader.
+  turn(microseconds(300), 200, /*committed=*/200, /*heard=*/true, /*leads=*/true, /*answered=*/0);
   EXPECT_FALSE(batching_.keeps());
 }
 
@@ -177,9 +176,8 @@ TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // The leader has stopped delaying its writes for larger batches, because that did not help. But
-  // it still tries a delay in every 64th batch. From now on, delays do help, so the leader must use
-  // them again within 64 batches.
+  // The leader now waits for more requests only once in 64 batches. Simulate 64 batches in which
+  // waiting would pay off. The leader must notice, and wait every time again.
   for (int i = 0; i < 64; ++i) batch(10, 10);
   EXPECT_TRUE(waited_);
   batch(10, 10);

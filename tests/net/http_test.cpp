@@ -78,10 +78,12 @@ class HttpServerTest : public ::testing::Test {
   }
 
   Loop loop_;
-  // The requests that were not answered at once: those for "/later".
+  // The clients that are still waiting for an answer.
   std::vector<uint64_t> waiting_;
   HttpServer server_{loop_, HttpConfig{.connection_count_max = 2},
                      [this](uint64_t client, const HttpRequest& request) {
+                       // Leave requests for the path "/later" unanswered, so that a test can choose
+                       // when to answer them.
                        if (request.path == "/later") return waiting_.push_back(client);
                        server_.answer(client, 200, "text/plain",
                                       fmt::format("{} {} {} {}\n", request.method, request.path,

@@ -67,9 +67,12 @@ TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
     } else {
       EXPECT_NE(std::this_thread::get_id(), stuck);
       if (others == 0) taken_over = monotonic_now();
-      // During these first three iterations, the first thread is still blocked. So this thread must
-      // not be allowed to block too, or no thread would be left to run the event loop.
-      if (others < 3) {
+      // The thread that started the event loop stays blocked until the second thread has run three
+      // iterations.
+      const bool first_thread_is_blocked = others < 3;
+      if (first_thread_is_blocked) {
+        // While one thread is blocked, the other must not be allowed to block too, or no thread
+        // would run the event loop.
         EXPECT_FALSE(threads.may_block());
       }
       ++others;

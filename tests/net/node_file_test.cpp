@@ -159,8 +159,8 @@ TEST_F(NodeFileTest, AFileWithoutAKeyGetsOne) {
   EXPECT_FALSE(last.is_proven(9, "made with a lost key"));
 }
 
-// A node that fetches its lost log again also gets old entries with outdated lists of members.
-// These lists must not overwrite the newer list that NodeFile has saved.
+// After losing its log, a node receives the old entries again, including outdated lists of members.
+// These must not overwrite the newer list that NodeFile has saved.
 TEST_F(NodeFileTest, AnOldListOfMembersChangesNothing) {
   NodeFile file;
   ASSERT_EQ(file.load(directory_), "");

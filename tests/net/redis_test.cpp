@@ -100,7 +100,8 @@ class RedisTest : public testing::Test, protected RedisOwner {
     server_->reply(now);
     server_->submit(now);
   }
-  // Answers all requests from the Redis server, as a real node would, until none are left.
+  // The Redis server passes its clients' commands on to a Raft node. This function plays that node,
+  // and answers until no requests are left.
   void serve() {
     step();
     while (!requests_.empty()) serve_one();
@@ -327,9 +328,8 @@ TEST_F(RedisTest, ACommandThatCannotBeQueuedSpoilsTheTransaction) {
   EXPECT_EQ(ask("INCR a"), ":1\r\n");
 }
 
-// Tally does not support WATCH. But many clients send WATCH, MULTI and EXEC without waiting for the
-// replies. So a transaction that follows a WATCH must fail, instead of running without the
-// protection that the client asked for.
+// Tally answers WATCH with an error, but many clients send their transaction before they read this
+// error. The transaction must fail too, or it would run without the protection of WATCH.
 TEST_F(RedisTest, ATransactionAfterWatchIsNotExecuted) {
   const int fd = connect();
   say(fd, "WATCH a\r\nGET a\r\nMULTI\r\nINCR a\r\nEXEC\r\nGET a\r\n");

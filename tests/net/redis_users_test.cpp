@@ -1,5 +1,5 @@
-// Tests the users of the Redis port: the format of the file that lists them, and which passwords
-// are accepted.
+// Tests the user accounts for Redis clients: how the file of accounts is parsed, and which
+// passwords are accepted.
 #include <gtest/gtest.h>
 
 #include <string>

@@ -188,9 +188,9 @@ TEST(Tls, HandshakesWaitWhenTheyHaveTakenTheirTime) {
   server.credentials.spend_handshake_time(kStranger, std::chrono::seconds(1));
   EXPECT_TRUE(server.receive());
   EXPECT_FALSE(server.stream.has_tls());
+  // The server must have left the client's first message in the socket, because the event loop
+  // returns to a postponed handshake only when its socket is readable.
   pollfd readable{.fd = server.fd, .events = POLLIN, .revents = 0};
-  // The server has postponed the handshake, so it must not have read the client's message yet. The
-  // unread message makes the event loop come back to the handshake later.
   EXPECT_EQ(poll(&readable, 1, 0), 1);
   complete_handshake(client, server);
   EXPECT_FALSE(client.stream.is_shaking_hands()) << client.error << server.error;

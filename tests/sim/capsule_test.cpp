@@ -161,16 +161,19 @@ TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
   EXPECT_EQ(replay(parted_at(whole, first_fault - 1), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault), result), ReplayOutcome::kDiverged);
   EXPECT_EQ(replay(parted_at(whole, first_fault + 1), result), ReplayOutcome::kGone);
-  // Make this an old-format recording, which is too coarse to show exactly where a replay differs.
-  // If in doubt, the simulator must not claim that the bug is gone.
   Capsule old = parted_at(whole, first_fault + 1);
+  // Convert the saved run to the old file format, which has one hash per 64 events instead of one
+  // per event.
   old.clear_marks();
+  // With so few hashes, the simulator cannot tell whether the replay reached the same fault. So it
+  // must not report the bug as fixed.
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);
-  // An old file has one hash per 64 events. Suppose that the first fault is event 150. If the hash
-  // at event 192 still matches, the replay has certainly faced the same fault as the saved run.
-  // Since the replay passes, the bug then counts as fixed.
-  old = parted_at(whole, (first_fault / 64 + 1) * 64 + 1);
+  // Find the first hash after the fault, by rounding up to a multiple of 64.
+  const uint64_t hash_after_fault = (first_fault / 64 + 1) * 64;
+  old = parted_at(whole, hash_after_fault + 1);
   old.clear_marks();
+  // That hash still matches, which proves that the replay met the same fault as the saved run. The
+  // replay no longer fails, so the simulator must report the bug as fixed.
   EXPECT_EQ(replay(old, result), ReplayOutcome::kGone);
 }
 

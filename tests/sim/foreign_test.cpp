@@ -205,7 +205,8 @@ TEST_F(ForeignSystem, NodesMustServeWhenTheFaultsAreOver) {
 // After the faults, the nodes must serve clients again within a deadline. If the leader still has a
 // backlog of requests, the simulator must extend the deadline, but only once.
 TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
-  // Makes a fake node too busy to serve clients until the time `end`, in units of 100 ms.
+  // Returns a callback that makes a fake node too busy to serve clients for a while. `end` is in
+  // tenths of a second: 130 means "until 13 s".
   const auto is_busy_until = [](int end) {
     return [end](Puppet& node) {
       const bool is_busy = node.act_count > 10 && node.act_count < end;
@@ -217,12 +218,11 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
       status.last_index = status.durable_index = status.commit_index + (is_busy ? 1 : 0);
     };
   };
-  // Nodes normally have until 10 s to serve clients again. These nodes are busy with earlier
-  // requests until 13 s (130 * 100 ms). The simulator must wait for them instead of reporting a
-  // bug.
+  // The nodes are busy until 13 s (130 tenths of a second) and miss the usual 10 s deadline for
+  // serving clients. A backlog is no bug, so the simulator must wait.
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
-  // The simulator extends its deadline only to about 18 s. So it must report a failure if the nodes
-  // are busy until 25 s (250 * 100 ms).
+  // The simulator does not wait forever for busy nodes. If they still serve no clients after about
+  // 18 s, it must report a failure. These nodes are busy until 25 s.
   EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
 }
 
@@ -245,9 +245,9 @@ TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   // The leader begins with 250 entries that the followers lack. While they copy these entries, the
   // simulator must not report the cluster as stuck.
   EXPECT_EQ(verdict(leader_begins_with(250)), "ok");
-  // This time, the leader begins with 0 entries, so the followers have nothing to catch up on. Yet
-  // requests keep failing for too long (until about 25 s). These failed requests make the log grow.
-  // The simulator must not mistake that for progress, and must report a bug.
+  // The leader begins with no old entries, so the followers have no catching up to do that could
+  // excuse a delay. The logs keep growing, but clients are not served for about 25 s. The simulator
+  // must report this, and not mistake the growth for progress.
   EXPECT_EQ(verdict(leader_begins_with(0)), "the healed nodes do not serve");
 }
 

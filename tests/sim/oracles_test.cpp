@@ -150,14 +150,15 @@ class Actor {
     EXPECT_EQ(raft().hard_state().voted_for, kForgottenVote);
     return *this;
   }
-  // Replaces this node by a new node with the same id and an empty disk. Then sends it a log entry
-  // that makes it a voter.
+  // Simulates replacing this node's machine: the node restarts with the same id and an empty disk,
+  // and is then made a voter.
   Actor& is_replaced() {
     host_->crash();
     Fault loss;
     loss.set_kind(NEW_DISK);
     EXPECT_NE(host_->damage(loss), "");
     host_->start();
+    // Make the new node a voter, by sending it a membership change that lists it as one.
     const Member self{.id = host_->id(), .directory_id = host_->directory_id()};
     const Members members({{.id = NodeId(1)}, {.id = NodeId(2)}, self});
     return takes(
@@ -219,8 +220,8 @@ class OraclesTest : public ::testing::Test {
     media(1, {Term(term), kNoNode}, entries);
     media(2, {Term(term), kNoNode}, entries);
   }
-  // Runs the simulator's checks on the last thing that `actor` did. Earlier events are not checked,
-  // unless the test called step() after each of them.
+  // Makes the simulator check the most recent action of `actor` for bugs. Call this after every
+  // action that you want checked.
   void step(const Actor& actor) { judge_.after_step(actor.host()); }
   void start(const Actor& actor) { judge_.on_start(actor.host()); }
   // Tells the simulator's checks that `actor` has received `message`, without really delivering it.
@@ -421,8 +422,8 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
 // Checks that the simulator catches this bug: a replacement node starts an election, although it is
 // not a voter yet.
 TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
-  // Only voters may begin an election. Node 3 is replaced by a new machine, and we never tell the
-  // simulator that this machine may vote. So its election must be reported as a bug.
+  // Only voters may begin an election. The simulator has not seen node 3's replacement become a
+  // voter, so it must report that node's election as a bug.
   step(Actor(3).is_replaced().times_out());
   expect_fires("members", "a node without a vote begins an election");
 }
@@ -812,8 +813,9 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
 
-// A node that has just heard from its leader must ignore a vote request, even one with a newer
-// term. This test fakes a buggy node that grants the vote, so the simulator must report it.
+// A follower that has just heard from its leader must ignore vote requests, even for a newer term,
+// so that a working leader is not disrupted. The simulator must report a follower that votes
+// anyway.
 TEST_F(OraclesTest, AVoteRequestDoesNotExcuseTheVote) {
   Actor follower(1);
   hears(follower, 2, 1);
@@ -871,8 +873,8 @@ TEST_F(OraclesTest, AVoteAfterAHintIsFineUntilTheLeaderIsHeardAgain) {
   judge_.on_gone(follower.host(), NodeId(2));
   step(Actor(1).votes_for(3, 2));
   expect_silent();
-  // This time, the leader sends another heartbeat after it was reported as crashed. So the leader
-  // is alive, and the follower must not vote.
+  // A follower suspects that its leader has crashed, but then gets another heartbeat. The leader is
+  // alive after all, so voting for another node is a bug.
   Actor other(2);
   hears(other, 1, 1);
   judge_.on_gone(other.host(), NodeId(1));
@@ -935,7 +937,7 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
   step(Actor(1).leads(3));
   expect_silent();
-  // Make it look as if node 1 were still the leader after 1000 ms without any answers. The
+  // Fake a leader that stays in office although no follower has answered it for 1000 ms. The
   // simulator must report this as a bug.
   step(Actor(1).waits(1000).leads(3).idles());
   expect_fires("leadership", "a leader leads on although no quorum answers it");

@@ -677,7 +677,7 @@ TEST(SpelledOut, RepeatsTheRunWithoutDrawingIt) {
   }
 }
 
-// ---- recording a run's network faults and client operations, and replaying them
+// ---- These tests save a random run's network faults and client operations, and then replay them
 
 // Converts a random simulation into a script, by running it once and recording its network errors
 // and client operations.

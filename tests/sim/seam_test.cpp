@@ -113,8 +113,8 @@ class HeldWorld final : public World {
     std::string error;
     disk_ = PosixDisk::open(loop_, directory_.path() + "/data", error);
     CHECK(disk_ != nullptr, "{}", error);
-    // Normally, the disk starts every sync on a worker thread. We want to test syncs on the event
-    // loop's thread instead. hold_syncs() makes small syncs wait until run() performs them.
+    // Stop the disk from handing short syncs to a worker thread, because we want to test them on
+    // the event loop's thread.
     disk_->hold_syncs();
   }
   Disk& disk() override { return *disk_; }
@@ -375,10 +375,11 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   ASSERT_EQ(finish(), DiskStatus::kOk);
   EXPECT_EQ(write(200'000), DiskStatus::kOk);
   writeback_error = EIO;
-  // We have just made the device fail. A large write starts going to the device at once. It must
-  // return the error, because the kernel will not report it again at the next sync. A small write
-  // stays in the cache until the next sync, so it succeeds.
+  // A large write goes to the failing device at once. It must return the error, because the kernel
+  // reports each error only once.
   EXPECT_EQ(write(200'000), DiskStatus::kIoError);
+  // A small write succeeds even on a failing device, because it stays in the kernel's cache until
+  // the next sync.
   EXPECT_EQ(write(100), DiskStatus::kOk) << "is left to the sync";
   writeback_error = ENOSPC;
   EXPECT_EQ(write(200'000), DiskStatus::kNoSpace);

@@ -352,14 +352,13 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_FALSE(durations_ms.empty());
   EXPECT_EQ(durations_ms.front(), spec.params.duration_ms());
   durations_ms.erase(durations_ms.begin());
-  // shrink() tries to reproduce the bug in short runs of 15 election timeouts. It may also reset
-  // the election timeout to its default, which changes the length of these runs. `calm_ms` is their
-  // length in that case.
-  const int64_t calm_ms = 15 * calm_params().raft().election_timeout_ms();
+  // The short trial runs of shrink() last 15 election timeouts. Compute that length for the default
+  // timeout, because shrink() may switch to the default.
+  const int64_t default_short_ms = 15 * calm_params().raft().election_timeout_ms();
   // Long runs are slow, so shrink() must avoid them when a short run is enough to reproduce the
   // bug.
   for (const int64_t duration_ms : durations_ms) {
-    EXPECT_LE(duration_ms, std::max(short_ms, calm_ms));
+    EXPECT_LE(duration_ms, std::max(short_ms, default_short_ms));
   }
 }
 
@@ -370,8 +369,7 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   };
   for (int i = 0; i < 20; ++i) add("put hosts h1 size=7");
   add("put hosts h2 size=7");
-  // "h2@21" means "the record h2, if it has version 21". This is the right version, because the
-  // 21st request wrote h2.
+  // "h2@21" means "the record h2, but only if it has version 21". Request 21 wrote that version.
   add("delete hosts h2@21");
   // Use a fake simulator in which the Nth request writes version N. A run fails only if it writes
   // the record h2 and ends by deleting it. The delete must name h2's version or a lower one.
@@ -387,8 +385,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   };
   const ShrinkResult result = shrink(spec_of(text), "", hooks);
   ASSERT_EQ(result.spec.operations.size(), 2u);
-  // "@21" pointed to the 21st request. After shrinking, that request is the first, so the number
-  // must now be 1.
+  // The delete refers to an earlier write by its position. shrink() has removed the 20 requests
+  // before that write, so it must change "@21" to "@1".
   EXPECT_EQ(result.spec.operations[1].request(), "delete hosts h2@1");
 }
 
@@ -454,8 +452,8 @@ TEST(Shrink, TriesAgainToListRandomOperations) {
 // removes operations before that entry, the entry gets a lower index, so shrink() must adjust the
 // crash to match.
 TEST(Shrink, LowersTheEntryThatAFaultWaitsFor) {
-  // In this fake simulator, the bug appears only if a node crashes just when the last increment
-  // (the one that adds 40) is committed.
+  // This fake simulator fails a run only if its last operation is "add 40", and a node crashes just
+  // when that operation is committed.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     const bool fails = spec.plan.size() == 1 && !spec.operations.empty() &&
@@ -463,9 +461,10 @@ TEST(Shrink, LowersTheEntryThatAFaultWaitsFor) {
                        spec.plan[0].trigger().when().committed() == std::ssize(spec.operations);
     return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
   };
-  // The run has 40 increments, and a crash that waits until log entry 40 is committed.
+  // Node 1 crashes at the moment when log entry 40 is committed.
   std::string text =
       "seed: 1 fault { kind: CRASH trigger { when { committed: 40 } } target { node: 1 } } ";
+  // The client increments a counter 40 times: first by 1, then by 2, and so on.
   for (int i = 1; i <= 40; ++i) {
     text += fmt::format("operation {{ client: 0 at_us: {} counter: 'a' add: {} }} ", i * 1000, i);
   }

@@ -416,8 +416,8 @@ TEST(SimNetworkTest, LinksDrawForThemselves) {
   EXPECT_NE(net.arrivals(1, 2), net.arrivals(2, 1));
 }
 
-// Dropping a message must not change the random delays of later messages on the same link. A delay
-// depends on the message's number on its link, so a dropped message must get a number too.
+// The simulated network numbers the messages on each link, and derives their random delays from
+// these numbers. Dropped messages must be numbered too, or all later delays would change.
 TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
   Net whole(noisy);
   Net cut(noisy);
@@ -425,8 +425,7 @@ TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
   cut.network.cut(0, 1, +1);
   cut.send_many(1, 2, 10);
   cut.network.cut(0, 1, -1);
-  // Lose ten messages in a different way: send them, and then reset the connection while they are
-  // in flight.
+  // Lose ten messages by resetting the connection while they are in flight.
   whole.send_many(1, 2, 10);
   whole.network.reset(0, 1);
   // All later messages must arrive at the same times in both networks.

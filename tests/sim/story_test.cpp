@@ -99,9 +99,8 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   World world(spec);
   RunResult result = world.run();
   ASSERT_TRUE(result.violation.has_value());
-  // The run has failed with a "hang", for which explain_text() describes only the end of the run.
-  // We want to test its list of causes, so pretend that the "durability" oracle has reported the
-  // failure.
+  // Relabel the run's failure from "hang" to "durability". We want explain_text() to list causes,
+  // but for a hang it describes only the end of the run.
   result.violation->oracle = "durability";
   const std::string text = explain_text(spec, result, world.story(), 10);
   EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 40) << text;

@@ -302,9 +302,9 @@ TEST(Plan, WhatIsCertainStrikesAlone) {
 }
 
 TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
-  // Every random run needs at least one fault that is sure to have an effect. This seed generates
-  // only two leadership transfers, which can fail. So the simulator must turn the second one into a
-  // crash.
+  // This seed draws only two faults, both leadership transfers, which may have no effect. A random
+  // run needs at least one fault that surely has an effect, so the simulator must replace the last
+  // transfer with a crash.
   constexpr uint64_t kSeed = 364697;
   const std::vector<Fault> drawn = draw_plan(kSeed, draw_params(kSeed));
   ASSERT_EQ(drawn.size(), 2u);
@@ -315,11 +315,11 @@ TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
   EXPECT_EQ(spec.plan[0].kind(), TRANSFER);
   EXPECT_EQ(spec.plan[1].kind(), CRASH);
   expect_ok(run(spec));
-  // Now remove the crash, so that only the leadership transfer remains. If the target is already
-  // the leader, nothing happens and the run is useless. We don't know which node leads, so we try
-  // them all.
+  // Remove the crash, to show why it is needed: a leadership transfer alone may have no effect.
   spec.plan.pop_back();
   int vacuous_count = 0;
+  // A transfer to the current leader does nothing. We don't know which node leads, so try a
+  // transfer to each node in turn.
   for (int64_t node = 1; node <= spec.params.nodes(); ++node) {
     spec.plan[0].clear_target();
     spec.plan[0].add_target()->set_node(node);
@@ -410,8 +410,7 @@ TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
               period_ms: 1000 }
       fault { trigger { at_ms: 1000 } duration_ms: 10 kind: OLD_COPY target { role: LEADER } })",
                                      /*seed=*/4));
-  // Node 3 is stuck, but through no fault of its own: it needs an answer from a dead node. The
-  // simulator once wrongly reported a violation here (seed 273075427).
+  // Node 3's endless wait is not a bug, but the simulator once reported it as one (seed 273075427).
   EXPECT_FALSE(result.violation) << why(result);
   EXPECT_FALSE(result.liveness_excused);
 }
@@ -607,8 +606,8 @@ TEST(Faults, AQuorumOfFullDisksUnderALeaderWithRoomRefusesWritesAndServesReads) 
         "params { duration_ms: 5000 disk { segment_bytes: 2048 } workload { clients: 6 "
         "get_percent: 50 redirect_percent: 100 attempt_timeout_ms: 100 operation_timeout_ms: 200 } "
         "} " +
-        // Fill the followers' disks four times, 100 ms apart. Once may not be enough, because a
-        // follower can free space by deleting old files.
+        // A follower can free space by deleting old files. So fill its disk again every 100 ms,
+        // four times in all, to keep it full.
         fault("kind: DISK_FULL target { role: FOLLOWER } target { role: RANDOM_FOLLOWER pick: 1 } "
               "duration_ms: 3000 times: 4 every_ms: 100",
               "at_ms: " + std::to_string(at_ms))));

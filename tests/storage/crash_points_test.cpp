@@ -14,7 +14,8 @@
 namespace tally::sim {
 namespace {
 
-// Runs the scenario once. `crash` is an additional fault in the text format of scenarios, or empty.
+// Runs the simulation that all tests in this file share. To add a crash, pass it as "fault { ... }"
+// in `crash`. Otherwise, pass "".
 RunResult life(const std::string& crash) {
   // The scenario makes node 1 perform every kind of disk write, so that the tests can crash it
   // during each one.

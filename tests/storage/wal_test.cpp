@@ -579,11 +579,15 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
   EXPECT_TRUE(message_with(2, 0).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at index {}: ", in_first + 1)))
       << message_with(2, 0);
-  // Remove log file 1 and damage the header of file 2. Recovery now cannot tell at which index file
-  // 2 begins. So the error message can only give an upper bound: the last index in file 2.
-  EXPECT_TRUE(message_with(2, 1).starts_with(
-      fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", last_index_of_second)))
-      << message_with(2, 1);
+  // Damage the header of the second log file and remove the first file. Recovery then cannot tell
+  // at which log index the damage begins.
+  constexpr uint64_t kDamagedFile = 2;
+  constexpr uint64_t kRemovedFile = 1;
+  // The message must therefore say "at or before" the damaged file's last index.
+  const std::string expected_start =
+      fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", last_index_of_second);
+  EXPECT_TRUE(message_with(kDamagedFile, kRemovedFile).starts_with(expected_start))
+      << message_with(kDamagedFile, kRemovedFile);
 }
 
 // Recovery must not ignore a garbage file that is named like a log segment. It could be a destroyed
@@ -825,7 +829,8 @@ void crash_at_every_point_of_a_repair(const std::function<void(Node& node)>& dam
     node.world.freeze_at = 0;
     const Recovered recovered = node.restart();
     const bool damaged = recovered.outcome == Outcome::kDamaged;
-    // The log must be either completely repaired or still under repair.
+    // After a crash during a repair, recovery must report the log as either fully repaired (kWhole)
+    // or still damaged.
     ASSERT_TRUE(recovered.outcome == Outcome::kWhole || damaged)
         << freeze_at << ": " << recovered.message;
     // The node must know its term and vote.
@@ -1022,11 +1027,12 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
     append_batch_record(header, forged);
   }
   ASSERT_TRUE(node.write({entry(2, 1, forged)}));
-  // The entry that we just wrote is full of bytes that look like the headers of later writes. Now
-  // corrupt this entry, as a crash would. Recovery must see that it is the last write, and simply
-  // discard it. If recovery believed the fake headers, it would report a damaged log instead.
+  // Corrupt the last entry in the log, as if a crash had interrupted its write. Recovery should
+  // simply discard the entry.
   node.world.flip(segment_name(1), batch + 200, 1);
   const Recovered recovered = node.start();
+  // Recovery must ignore the fake headers inside the corrupt entry. Otherwise, it would think that
+  // more writes followed, and report a damaged log.
   EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
   EXPECT_EQ(recovered.entries.size(), 1u);
 }
@@ -1162,12 +1168,13 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
-  // A faulty disk might replace a good snapshot with an older one, and the next read must detect
-  // that. So overwrite the new snapshot's file with the old contents, behind the snapshot store's
-  // back. The store ignores this write, because its request id (kFirstToken) belongs to no
-  // snapshot.
+  // The snapshot store is told about each finished disk write. Tag our write with a token that no
+  // snapshot uses, so that the store ignores it.
+  constexpr DiskToken kUnusedToken = SnapshotStore::kFirstToken;
+  // Simulate a faulty disk: overwrite the new snapshot's file with the old snapshot. The next read
+  // must detect this.
   node.world.disk.write(snapshot_name(LogIndex(4)), 0, std::as_bytes(std::span(old_file)),
-                        SnapshotStore::kFirstToken);
+                        kUnusedToken);
   node.world.run();
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
@@ -1281,12 +1288,12 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                  .log_time_ns = 0,
                  .payload = "old"},
                 old);
+  // The snapshot store recognizes its own disk writes by their tokens. It never uses this token
+  // here, so it will ignore the test's write.
+  constexpr DiskToken kUnusedToken = SnapshotStore::kFirstToken + (99 << 8);
   // Simulate a faulty disk: overwrite one piece of the snapshot file with old data. The snapshot
   // store must detect this.
-  node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)),
-                        // An id for this write that no snapshot in this test uses, so that the
-                        // snapshot store does not mistake the write for one of its own.
-                        SnapshotStore::kFirstToken + (99 << 8));
+  node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)), kUnusedToken);
   node.world.run();
   EXPECT_FALSE(node.snapshot_ok);
   EXPECT_NE(node.error.find("not as it was written"), std::string::npos) << node.error;
@@ -1597,8 +1604,8 @@ TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   EXPECT_EQ(recovered.base.index + recovered.entries.size(), LogIndex(index));
 }
 
-// Compaction must not remove segment 1 until the first write to segment 2 is durable. Otherwise, a
-// crash could lose that write and leave no segment with valid data.
+// Compaction must not delete the old log file while the first write to the next file is still in
+// progress.
 TEST(WalFullDisk, NothingIsRemovedBehindAWriteUnderWay) {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     Node node(seed);
@@ -1614,6 +1621,8 @@ TEST(WalFullDisk, NothingIsRemovedBehindAWriteUnderWay) {
     // The snapshot covers all entries in segment 1, so compaction may remove that segment.
     node.wal->compact(LogIndex(index - 1));
     while (!node.durable && node.world.step()) {
+      // Until the write to segment 2 is durable, segment 1 must exist. Otherwise, a crash could
+      // leave the log without any valid data.
       ASSERT_TRUE(node.durable || node.world.disk.size(segment_name(1))) << seed;
     }
     node.world.run();

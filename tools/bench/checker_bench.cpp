@@ -101,8 +101,8 @@ class BenchRandom {
   uint64_t state_;
 };
 
-// The settings from which make_history() generates a history: which operations it contains, and how
-// often the outcome of an increment is unknown.
+// The settings for generating one kind of test history (a list of client operations) for the
+// linearizability checker.
 struct Family {
   std::string name;
   // Each increment adds one of these values, chosen with equal probability. If the list is empty,
@@ -277,8 +277,8 @@ struct BenchOptions {
   uint64_t budget = 1'000'000;
   // Run only the benchmarks that have this many clients. The value 0 turns this filter off.
   int64_t client_count = 0;
-  // Run only the benchmarks in which this many out of 1000 increments have an unknown outcome. The
-  // value -1 turns this filter off.
+  // If not -1, run only the benchmarks with this rate of unanswered increments. The rate is per
+  // thousand, so 50 means 5%.
   int64_t per_mille = -1;
   int64_t name_count = 1;
   std::string only;  // only families whose names begin with this text

@@ -133,10 +133,12 @@ class SnapshotFile {
   std::thread worker_;
 };
 
-// The result of one benchmark run: how long it took, and the longest pause between two increments
-// (in microseconds of wall time and CPU time).
+// The timings that one benchmark run has measured.
 struct Gaps {
+  // The duration of the run, in nanoseconds.
   int64_t turn_ns = 0;
+  // The longest pause between two increments, measured in both wall time and CPU time. Both values
+  // are in microseconds.
   double wall_longest = 0;
   double cpu_longest = 0;
 };
@@ -158,9 +160,10 @@ class Bench {
     for (uint64_t i = 0; i < kNames; ++i) increment(i);
   }
 
-  // Increments counters for at least `turn_ns` nanoseconds, and returns the longest stall. Between
-  // increments, it regularly calls `step(has_time_left)` to do background work, such as writing a
-  // snapshot. When the time is up, it continues until `step` returns true for "finished".
+  // Increments counters for at least `turn_ns` nanoseconds while `step` does background work.
+  // Returns the longest pause between two increments.
+  // `step` is called regularly, for example to write a snapshot. Its argument is false once
+  // `turn_ns` has passed. It returns true when its work is finished.
   template <class Step>
   Gaps turn(int64_t turn_ns, Step step) {
     Gaps gaps;
@@ -170,9 +173,8 @@ class Bench {
     const int64_t end = begin + turn_ns;
     int64_t wall_before = begin;
     int64_t cpu_before = clock_ns(CLOCK_THREAD_CPUTIME_ID);
-    // Loop until the time is up, but don't stop in the middle of a snapshot. `content` is false
-    // while a snapshot is unfinished.
-    for (bool content = true; wall_before < end || !content; content = step(wall_before < end)) {
+    // Keep going until the time is up, but never stop in the middle of a snapshot.
+    for (bool done = true; wall_before < end || !done; done = step(wall_before < end)) {
       for (int i = 0; i < kStepApplies; ++i) {
         increment(draw(7, index_) % kNames);
         const int64_t wall_now = clock_ns(CLOCK_MONOTONIC);

@@ -56,8 +56,8 @@ class Node final : public sim::SystemNode {
     sim::SystemRequest request;
     // Used for an increment.
     struct raft_apply apply = {};
-    // Used for a read. A barrier commits an empty log entry, which is libraft's only way to make
-    // sure that a read sees the latest state.
+    // To avoid stale reads, we commit an empty log entry before each read. libraft calls this a
+    // barrier, and offers no other method.
     struct raft_barrier barrier = {};
   };
 

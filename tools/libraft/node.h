@@ -10,8 +10,8 @@ namespace tally::libraft {
 
 // Starts a node, which recovers its state from the disk of `env`.
 //
-// The node's destructor does not free the memory that libraft has allocated. To avoid a leak, the
-// caller should give libraft its own allocator with raft_heap_set(), and free this memory itself.
+// Destroying the node leaks the memory that libraft has allocated. To avoid this, make libraft
+// allocate from a memory pool (see raft_heap_set()), and free the whole pool afterwards.
 std::unique_ptr<sim::SystemNode> start_node(sim::NodeEnv& env);
 
 }  // namespace tally::libraft

@@ -40,8 +40,8 @@ class Store final : private DiskClient {
   void append(std::span<const raft_entry> entries, Done done);
   // Removes the entry at `index` and all entries after it.
   void truncate(raft_index index);
-  // Saves the snapshot, and deletes the log entries that it covers, except for the last `trailing`
-  // of them. If `trailing` is 0, deletes the whole log, even entries after the snapshot.
+  // Saves the snapshot and deletes the log entries that it covers, but keeps the last `trailing` of
+  // them. libraft passes 0 for a snapshot from the leader, which replaces the entire log.
   void save_snapshot(const raft_snapshot& snapshot, unsigned trailing, Done done);
 
   // Simulates the delay of a disk read, and then calls `done`.
@@ -64,9 +64,9 @@ class Store final : private DiskClient {
   raft_term term_ = 0;
   raft_id vote_ = 0;
   Log log_;
-  // The callbacks that are waiting for a disk read, oldest first, and the buffer for those reads.
-  // The bytes are never used: we read only to simulate the disk's delay.
+  // One callback for each disk read in progress, oldest first.
   std::deque<Done> readers_;
+  // A dummy buffer for disk reads. We read only to simulate the delay, and ignore the data.
   std::string read_bytes_;
 };
 

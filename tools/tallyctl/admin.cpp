@@ -352,8 +352,8 @@ std::string refused_nodes(const std::vector<NodeAnswer>& answers) {
   // Several nodes may reject the same peer for the same reason. We want to print that only once. So
   // for each (peer, reason), collect the nodes that reject the peer.
   std::map<std::pair<uint64_t, std::string>, std::vector<uint64_t>> refusing;
-  // For each node that seems misconfigured, the healthy nodes whose connections it rejects. For
-  // example, 3 -> {1, 2} means that node 3 rejects connections from nodes 1 and 2.
+  // The key is a node that seems misconfigured. The value lists the healthy nodes whose connections
+  // this node rejects.
   std::map<uint64_t, std::vector<uint64_t>> refused_by_outsider;
   for (const NodeAnswer& answer : answers) {
     const uint64_t id = answer.id.value();

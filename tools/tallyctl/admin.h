@@ -13,9 +13,9 @@ namespace tally::tools {
 // The longest time that a command waits for the status of a node.
 inline constexpr Duration kStatusTimeout = std::chrono::seconds(2);
 
-// The four commands below finish within --timeout-ms and return tallyctl's exit code. If most nodes
-// reject this client and none accepts it, the code is kExitUsage (2), because a flag is probably
-// wrong.
+// The four commands below finish within --timeout-ms and return tallyctl's exit code. If the
+// cluster denies this client access, they return kExitUsage (2), because a command-line flag is
+// probably wrong.
 
 // Prints the state of all nodes. Returns 0 if there is a leader.
 int status_command(const ClusterFlags& flags, const Cluster& cluster);

@@ -264,8 +264,8 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
     since_sent_.add(now - done.first_sent_at.value_or(slot.due));
   }
   if (history_ != nullptr) record(slot, done, now);
-  // If the outcome is unknown, the operation may still be running. The recorded history allows only
-  // one running operation per client id (`lane`), so take a new id.
+  // An operation with an unknown outcome may still be running. Record later operations under a new
+  // client id (`lane`), because one client's operations must not overlap in the history.
   if (done.outcome == Outcome::kUnknown) {
     slot.lane = next_lane_++;
     slot.sequence = 0;

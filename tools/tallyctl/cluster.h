@@ -65,8 +65,8 @@ inline constexpr std::string_view kPeersMissing =
     "your cluster is, with --peers 1=HOST:PORT,2=HOST:PORT,... or in the environment variable "
     "TALLY_PEERS";
 
-// The class Client decides which requests to send, but does no I/O itself. This wrapper sends them
-// over the real network. Call settle() after each iteration of your event loop.
+// A client that talks to the cluster over the real network. After each iteration of your event
+// loop, call settle() to send the queued requests and receive results.
 class CtlClient final : private ClientNetworkOwner {
  public:
   // Called when an operation has ended. `now` is the time at which the answer was received, or
@@ -171,10 +171,8 @@ struct NodeAnswer {
   net::NetMessage message;
   // The reason why the node has not answered. Empty if it has answered.
   std::string error;
-  // True if the client seems to be misconfigured. Both of these must hold:
-  // - The node that we asked has refused the client for a lasting reason, such as a wrong cluster
-  //   name.
-  // - No other node has accepted the client. That would prove the client's settings right.
+  // True if this client seems misconfigured: the node rejected it with a permanent error, such as a
+  // wrong cluster name, and no other node accepted it.
   bool refused = false;
   bool timed_out = false;  // the waiting has ended before there was an answer or an error
 };
@@ -189,9 +187,9 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
 // default addresses has answered.
 bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers);
 
-// If most `answers` have `refused` set, returns an error message with the nodes' reasons.
-// Otherwise, returns an empty string. Report the message as a usage error, because a flag is
-// probably wrong.
+// Returns an error message if a majority of the nodes refused this client and none accepted it.
+// Otherwise, returns an empty string. Report the message as a usage error, because the user
+// probably gave a wrong cluster name or certificate.
 std::string refusals(const std::vector<NodeAnswer>& answers);
 
 // How long tallyctl waits for a node when it looks up the current members of the group. Nodes

@@ -56,22 +56,23 @@ int64_t tolerated_failures(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
   // Returns true if voter `id` will be up once the membership change is complete.
   const auto is_running = [&](uint64_t id) {
-    // The voter counts as running in three cases:
-    // - It answers, so it is not in `silent`.
-    // - A new node replaces it. Only new nodes have a nonzero directory_id; the leader reports 0
-    //   for existing members.
-    // - It moves to a new address.
-    // In the last two cases, tallyctl has already checked that the new node or address answers.
-    return !silent.contains(id) || members.at(id).directory_id() != 0 ||
-           members.at(id).address() != silent.at(id).address();
+    if (!silent.contains(id)) return true;
+    // Only a newly joining node has a nonzero directory_id. The leader reports 0 for existing
+    // members.
+    const bool is_replaced = members.at(id).directory_id() != 0;
+    // The voter is down, but a new node will take over its id. tallyctl has already checked that
+    // the new node is running.
+    if (is_replaced) return true;
+    // A voter that moves to a new address counts as running, because tallyctl has already checked
+    // that it answers there.
+    return members.at(id).address() != silent.at(id).address();
   };
   return std::count_if(voters.begin(), voters.end(), is_running) -
          static_cast<int64_t>(voters.size() / 2 + 1);
 }
 
-// Returns how many of the running voters may fail without stopping the group, while the members
-// change from `before` to `after`. During the change, the group needs a majority of both the old
-// and the new voters.
+// Returns how many more voters may fail during a membership change. The group then needs a majority
+// of both the old voters (`before`) and the new voters (`after`).
 int64_t tolerated_failures_during(const MemberMap& before, const MemberMap& after,
                                   const MemberMap& silent) {
   return std::min(tolerated_failures(before, silent), tolerated_failures(after, silent));
@@ -283,8 +284,8 @@ Problem Changer::meet_moved_node(const std::string& text) const {
       kExitNotApplied};
 }
 
-// Returns an error message if the group already has a node with the same id as the new node
-// `member`, but with a different data directory.
+// Returns an error if the id of the new node `member` is already taken by another node, that is,
+// one with a different data directory.
 Problem Changer::disk_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
@@ -373,8 +374,8 @@ Problem Changer::find_targets(const MembersChange& change) {
     added.set_votes(!change.learner);
   }
   if (change.verb == "add") {
-    // Refuse to add the node if its id already belongs to a different node. Otherwise, we would
-    // report success without adding anything.
+    // Fail if a different node already uses this id. Without this check, the new node would look
+    // like an existing member, and we would report success without adding it.
     const Problem problem = disk_conflict(added);
     if (!problem.text.empty()) return problem;
     members[added.id()] = added;
@@ -629,10 +630,11 @@ std::string Changer::go_to(const MemberMap& target) {
           is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalPatience);
       if (is_final) return why;
     }
-    // If the status message has changed, we have made progress, so extend the command's deadline.
-    // But don't trust the message while we wait for a node to catch up. It could go from "has 10 of
-    // 500 entries" to "has 10 of 600 entries" although the node is stuck.
-    if (!waits && why != progress) until = monotonic_now() + timeout_of(flags_);
+    // A changed status message means progress, except while we wait for a node to catch up. That
+    // message includes the leader's log length, which grows even if the node is stuck.
+    const bool made_progress = !waits && why != progress;
+    // Restart the timeout, because the command should give up only when it stops making progress.
+    if (made_progress) until = monotonic_now() + timeout_of(flags_);
     progress = why;
     sleep_for(kPollInterval);
   }

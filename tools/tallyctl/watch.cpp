@@ -136,7 +136,7 @@ std::vector<std::string> chart(const std::deque<uint64_t>& values, size_t width,
     rows[row] = fmt::format("{:>{}} {}", label, kLabelWidth - 1, std::string(width - count, ' '));
     const size_t below = 8 * (height - 1 - row);  // the eighths that lower rows show
     for (auto value = first; value != values.end(); ++value) {
-      // Round up, so that every value above 0 is visible.
+      // Round the bar's height up, so that a small nonzero value does not look like 0 in the chart.
       const size_t eighths =
           most == 0 ? 0 : static_cast<size_t>((*value * 8 * height + most - 1) / most);
       rows[row] += kBars[std::min<size_t>(eighths - std::min(eighths, below), 8)];

@@ -81,12 +81,14 @@ std::string output_of(const std::vector<std::string>& arguments, std::string& ou
                      WIFEXITED(status) ? fmt::format("exit code {}", code) : "a signal");
 }
 
-// Runs one simulation with the executable `program`, and returns the hashes that it prints. They
-// cover every event from number `first` to `last`, and a sample of the others.
+// Runs one simulation with the executable `program`. Returns hashes of the run's progress, which
+// are used to find where two runs begin to differ.
 Trail trail_of(const std::string& program, const DivergeOptions& options, uint64_t first,
                uint64_t last) {
   std::vector<std::string> arguments = {std::filesystem::absolute(program).string(), "run"};
   arguments.insert(arguments.end(), options.run_arguments.begin(), options.run_arguments.end());
+  // Make the simulator print a hash after each event from number `first` to `last`. Outside this
+  // range, it prints one only every 64 events.
   arguments.push_back("--trail");
   arguments.push_back(fmt::format("{}..{}", first, last));
   Trail trail;

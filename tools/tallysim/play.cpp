@@ -153,8 +153,8 @@ class Debugger {
   std::string controls_json(size_t number) const {
     // Maps the id of each fault to a pair: whether the fault is switched on, and the fault itself.
     std::map<int64_t, std::pair<bool, const sim::Fault*>> faults;
-    // The user may have deleted a fault and want it back. So list the faults not only of this run,
-    // but also of the runs that it was edited from.
+    // Each edit by the user creates a new run. Collect the faults of the earlier runs too, so that
+    // the user can restore a deleted fault.
     for (std::optional<size_t> run = number; run; run = runs_[*run].before) {
       for (const sim::Fault& fault : runs_[*run].spec.plan) {
         faults.try_emplace(fault.id(), run == number, &fault);

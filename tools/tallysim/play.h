@@ -1,6 +1,8 @@
 // `tallysim play`: a debugger for simulated runs, in a web page. The user can change a run, for
-// example by crashing a node, and sees the result at once. Everything that the change does not
-// affect stays the same, because the simulator computes each random number independently.
+// example by crashing a node, and sees the result at once.
+//
+// Unrelated parts of the run stay the same, because a change does not shift the random numbers that
+// the simulator draws for them.
 #pragma once
 
 #include <cstdint>

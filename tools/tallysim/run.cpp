@@ -126,8 +126,8 @@ class EventTexts {
     CHECK(file_ != nullptr, "no memory for the run's events");
     spec.trail = file_;
     spec.trail_first = 1;
-    // Record at most kMarkCountMax (100,000) events, the same limit as for the saved run that we
-    // compare them with.
+    // Record only the first 100,000 events of the replay. The original run saves no more than that,
+    // so later events cannot be compared one by one.
     spec.trail_last = sim::Digest::kMarkCountMax;
   }
   ~EventTexts() {
@@ -222,11 +222,12 @@ std::string parting_text(const sim::Parting& parting, const sim::Capsule& capsul
   const auto recorded = static_cast<uint64_t>(capsule.events());
   std::string text;
   if (event > 1) text = fmt::format("  event {}, in both: {}\n", event - 1, events.of(event - 1));
-  std::string today = events.of(event);
-  if (event > result.event_count) today = "none: the run has ended";
-  // An event has no description if a failed assertion (CHECK) stopped the run in the middle of it.
-  if (today.empty()) today = "the one in which a CHECK fails";
-  text += fmt::format("  event {}, today:   {}\n", event, today);
+  std::string description = events.of(event);
+  if (event > result.event_count) description = "none: the run has ended";
+  // An empty description means that a failed CHECK stopped the run in the middle of this event.
+  // Tell the user so.
+  if (description.empty()) description = "the one in which a CHECK fails";
+  text += fmt::format("  event {}, today:   {}\n", event, description);
   if (event > recorded) return text + "  the recorded run had ended before it\n";
   return text + fmt::format("  both sides, with a build of commit {}: {} diverge OLD NEW {}\n",
                             capsule.commit(), program_name(), run);

@@ -25,7 +25,8 @@ struct RunOptions {
   // If true, the run regularly prints a hash of everything that has happened so far. Comparing
   // these hashes shows where two runs begin to differ.
   bool trail = false;
-  // The range of --trail FIRST..LAST (inclusive). The run prints a hash after each of these events.
+  // The first and last event number from --trail FIRST..LAST. After each event in this range, the
+  // simulator prints a hash of everything that has happened so far.
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
   bool json = false;

@@ -76,9 +76,12 @@ void on_interrupt(int) { interrupted = 1; }
       shared.running[worker].store(kNoSeed);
       continue;
     }
-    // This timer ends the worker process if a node is stuck in an endless loop. The parent process
-    // then reports the seed. The limit is 50 times the CPU time of the longest normal run.
-    const itimerval limit{{}, {5 + spec.params.event_count_max() / 20'000, 0}};
+    // Be generous: this formula gives about 50 times the CPU time that the longest normal run
+    // needs.
+    const int64_t cpu_seconds_max = 5 + spec.params.event_count_max() / 20'000;
+    // This timer kills the worker process if a simulated node is stuck in an endless loop. The
+    // parent process then reports the seed.
+    const itimerval limit{{}, {cpu_seconds_max, 0}};
     setitimer(ITIMER_VIRTUAL, &limit, nullptr);
     write_report(pipe_fd, run_reported(options.scenario, spec));
     shared.running[worker].store(kNoSeed);
@@ -367,10 +370,12 @@ class Sweep {
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
     if (system == nullptr) return;
     std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // The summary should list the Raft events that never happened, so add them with a count of 0.
-    // But some simulated systems do not report events at all. We recognize those by the missing
-    // "committed" event, and skip them.
-    if (counts.contains("committed")) {
+    // Some simulated systems report no Raft events at all. A system that does report them will have
+    // at least one "committed" event.
+    const bool reports_events = counts.contains("committed");
+    if (reports_events) {
+      // Give each Raft event that never happened a count of 0, so that the summary lists it as
+      // untested.
       for (const NoteKind note : sim::kGeneralNotes) {
         counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);
       }

@@ -39,7 +39,8 @@ uint64_t node_at(std::string_view text, size_t at, size_t& end) {
   return is_word(end) ? 0 : node;
 }
 
-// Gives every mention of a node in `text` the colour of this node.
+// Adds ANSI colour codes to the node names in `text`, such as "n1" and "n2". Each node always gets
+// the same colour.
 std::string colour_nodes(std::string_view text) {
   std::string result;
   for (size_t i = 0; i < text.size();) {
