@@ -146,7 +146,8 @@ groups:
             What it means: clients have to repeat these requests. Usually the nodes are overloaded, or
             one of the limits for clients is reached.
             What to do: run 'tallyctl status'. It lists the limits that are almost reached. If the nodes
-            are overloaded, the metric tally_waiting_requests is close to --waiting-requests-max.
+            are overloaded, the metric tally_waiting_requests is close to --waiting-requests-max, or
+            tally_redis_shed_total rises.
 
       - alert: TallyLimitNear
         expr: >-

@@ -26,8 +26,6 @@ constexpr size_t kBundleBytes = size_t{16} << 10;
 // into one request, which saves processor time. With fewer clients, it must not: the leader then
 // counts their requests to decide when to write to disk (net/server/batching.h).
 constexpr size_t kCombinedClientsMin = 25;
-// The most increments that fit into one combined request. Each takes at least 4 bytes.
-constexpr size_t kCombinedIncrementsMax = kBundleBytes / 4;
 // A transaction may have at most this many commands, and may read or increment at most this many
 // counters. All its results come back in a single reply, which must not get too long.
 constexpr size_t kTransactionSizeMax = 4096;
@@ -140,10 +138,10 @@ bool RedisServer::may_join_bundle(const Connection& connection, const RedisComma
          bundle.read_count() + names <= kReadsPerIncrement * bundle.increment_count();
 }
 
-// Returns true if the number of counters could be at 90 % of its limit or above after
-// `increment_count` more increments. Assumes the worst case, in which each creates a new counter.
-bool RedisServer::is_near_counter_limit(size_t increment_count) const {
-  const uint64_t count = counters().counter_count() + increment_count;
+// Returns true if the number of counters could be at 90 % of its limit or above once the commands
+// in `bundle` are executed. Assumes the worst case, in which every increment creates a new counter.
+bool RedisServer::is_near_counter_limit(const RedisBundle& bundle) const {
+  const uint64_t count = counters().counter_count() + bundle.increment_count();
   return 10 * count >= 9 * config_.limits.record_count_max;
 }
 
@@ -157,8 +155,7 @@ RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand
   // Creating a counter fails if there are too many counters. All other commands in the same request
   // would then fail, too. So near the limit, a command that creates a counter gets a request of its
   // own.
-  const bool alone =
-      is_near_counter_limit(bundle.increment_count()) && counters().value(arguments[1]) == 0;
+  const bool alone = is_near_counter_limit(bundle) && counters().value(arguments[1]) == 0;
   if (bundle.empty()) {
     const std::string error = admit(arguments[1]);
     if (!error.empty()) return refuse(connection, error);
@@ -181,45 +178,62 @@ void RedisServer::send_bundle(Connection& connection) {
   outgoing_.push_back(connection.index);
 }
 
+// Reorders `outgoing_` so that it begins with the clients that may share a request. Returns their
+// number.
+size_t RedisServer::pick_combinable() {
+  // Only the leader combines requests. A follower's counters may be out of date, so it could not
+  // tell which increments would create a new counter.
+  if (outgoing_.size() < kCombinedClientsMin || !owner_.redis_is_leader()) return 0;
+  // The leader may refuse a request that creates a counter, because their number is limited. Such
+  // commands go into a request of their own, so that no other client is refused with them.
+  const auto end = std::partition(outgoing_.begin(), outgoing_.end(), [&](uint32_t index) {
+    return counters().added_record_count(connections_[index]->bundle.command(), 0) == 0;
+  });
+  return static_cast<size_t>(end - outgoing_.begin());
+}
+
 // Turns the commands that clients have just sent into requests for the Raft node. If there are many
 // clients, several of them share one request. Returns how many requests this has saved.
 size_t RedisServer::start_requests() {
-  // If a request would create too many counters, all its commands fail. One client must not make
-  // the commands of other clients fail. So near the limit, send each client's commands separately.
-  const bool combines = outgoing_.size() >= kCombinedClientsMin &&
-                        !is_near_counter_limit(under_way_ + kCombinedIncrementsMax);
+  const size_t combinable_count = pick_combinable();
+  const auto bundle_at = [&](size_t i) -> RedisBundle& {
+    return connections_[outgoing_[i]]->bundle;
+  };
   size_t saved_count = 0;
-  std::span<const uint32_t> rest = outgoing_;
-  while (!rest.empty()) {
+  for (size_t first = 0, end = 0; first < outgoing_.size(); first = end) {
     std::string command;
-    size_t count = 0;
     do {
-      RedisBundle& bundle = connections_[rest[count++]]->bundle;
-      command += bundle.command();
-      bundle.drop_command();
-    } while (combines && count < rest.size() &&
-             command.size() + connections_[rest[count]]->bundle.command().size() <= kBundleBytes);
-    start_request(rest.first(count), command);
-    rest = rest.subspan(count);
-    saved_count += count - 1;
+      command += bundle_at(end).command();
+      bundle_at(end++).drop_command();
+    } while (end < combinable_count &&
+             command.size() + bundle_at(end).command().size() <= kBundleBytes);
+    const auto senders = std::span(outgoing_).subspan(first, end - first);
+    if (start_request(senders, command)) saved_count += senders.size() - 1;
   }
   outgoing_.clear();
   return saved_count;
 }
 
 // Sends `command` to the Raft node as one request. `senders` lists the connections whose increments
-// it contains, in order.
-void RedisServer::start_request(std::span<const uint32_t> senders, std::string_view command) {
+// it contains, in order. If all sessions are full, replies with errors and returns false.
+bool RedisServer::start_request(std::span<const uint32_t> senders, std::string_view command) {
   const std::optional<uint32_t> session_index = pool_.choose();
   if (!session_index) {
-    for (const uint32_t index : senders) fail_bundle(*connections_[index], shed());
-    return;
+    for (const uint32_t index : senders) {
+      Connection& connection = *connections_[index];
+      counts_.shed += connection.bundle.increment_count();
+      counts_.errors +=
+          connection.bundle.put_errors(kTooManyUnderWay, kTooManyUnderWay, connection.out);
+      end_bundle(connection);
+    }
+    return false;
   }
   for (size_t i = 1; i < senders.size(); ++i) {
     connections_[senders[i - 1]]->next_in_request = connections_[senders[i]].get();
   }
   pool_.start(now_, *session_index, uint64_t{senders.front()} << 32,
               Client::Execute{Bytes::passing(command)});
+  return true;
 }
 
 // Passes the result of a request on to all clients whose commands it contained. `first` is the
@@ -229,6 +243,7 @@ void RedisServer::on_bundles_done(Connection& first, const Client::Done& done) {
   for (Connection* next = &first; next != nullptr;) {
     Connection& connection = *next;
     next = std::exchange(connection.next_in_request, nullptr);
+    if (&connection != &first) owner_.on_redis_shared_answer(done.outcome);
     // In two cases, the state machine has produced a reply, which we translate for the Redis
     // client:
     // - kOk: it executed the commands.
@@ -349,7 +364,7 @@ void RedisServer::execute_transaction(Connection& connection) {
   connection.bundle.add_transaction(transaction->bundle);
   // If the transaction would create too many counters, its whole log entry is refused. So near the
   // counter limit, keep the client's later commands out of this entry, or they could fail with it.
-  connection.bundle_closed = is_near_counter_limit(connection.bundle.increment_count());
+  connection.bundle_closed = is_near_counter_limit(connection.bundle);
 }
 
 }  // namespace tally

@@ -3,8 +3,8 @@
 // Order: The commands of a connection are executed and answered in the order in which the client
 // has sent them. If a client sends several increments at once, they share one Raft log entry,
 // together with the reads between them (net/redis/bundle.h). Later commands wait until the entry is
-// applied. If many clients send increments at the same moment, the server combines them into one
-// request to the node.
+// applied. If many clients send increments at the same moment, the leader combines them into one
+// request.
 //
 // Reads: Reads are linearizable, although each node answers them from its own memory. The server
 // asks the leader for a read index (ReadIndexRequest), waits until this node has applied the log up
@@ -98,6 +98,9 @@ class RedisOwner {
   // Passes a request to the node. The node must answer by calling RedisServer::on_response() later,
   // never from inside this function.
   virtual void on_redis_request(Envelope&& envelope) = 0;
+  // Several clients may share one request, which the node answers only once. So that the metrics
+  // count every client, the server calls this function for each client except the first.
+  virtual void on_redis_shared_answer(Outcome outcome) = 0;
   // Returns this node's copy of the replicated state. Its state machine must be a Counters object.
   virtual const ReplicatedState& redis_state() const = 0;
   virtual bool redis_is_leader() const = 0;
@@ -307,12 +310,13 @@ class RedisServer final : public FrontEnd {
   std::string refusal(std::string_view name) const;
   std::string admit(std::string_view name);
   std::string shed();
-  bool is_near_counter_limit(size_t increment_count) const;
+  bool is_near_counter_limit(const RedisBundle& bundle) const;
   bool may_join_bundle(const Connection& connection, const RedisCommand& command) const;
   Step bundle(Connection& connection, const RedisCommand& command, const Arguments& arguments);
   void send_bundle(Connection& connection);
+  size_t pick_combinable();
   size_t start_requests();
-  void start_request(std::span<const uint32_t> senders, std::string_view command);
+  bool start_request(std::span<const uint32_t> senders, std::string_view command);
   void on_bundles_done(Connection& first, const Client::Done& done);
   void fail_bundle(Connection& connection, std::string_view error);
   void end_bundle(Connection& connection);

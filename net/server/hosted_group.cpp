@@ -412,6 +412,7 @@ Time HostedGroup::front_end_deadline() const {
 std::string HostedGroup::step(Time at) {
   size_t saved_count = 0;
   for (FrontEnd* front_end : front_ends_) saved_count += front_end->submit(at);
+  metrics_.on_combined(saved_count);
   // If ten clients share one request, count it as ten. Otherwise, the leader would keep waiting for
   // clients that have already sent their increments.
   const size_t kept_count = kept_.size() + saved_count;
@@ -518,19 +519,19 @@ void HostedGroup::send(Envelope&& envelope) {
   }
   if (envelope.to >= RecordsServer::kFirstEndpoint) {
     auto& response = std::get<ClientResponse>(envelope.message);
-    metrics_.on_answer(response);
+    metrics_.on_answer(response.outcome);
     records_->on_response(envelope.to, std::move(response));
     return;
   }
   if (envelope.to >= RedisServer::kFirstEndpoint) {
     auto& response = std::get<ClientResponse>(envelope.message);
-    if (envelope.to != RedisServer::kFirstEndpoint) metrics_.on_answer(response);
+    if (envelope.to != RedisServer::kFirstEndpoint) metrics_.on_answer(response.outcome);
     redis_->on_response(envelope.to, std::move(response));
     return;
   }
   if (const auto* response = std::get_if<ClientResponse>(&envelope.message)) {
     if (is_client(envelope.to)) {
-      metrics_.on_answer(*response);
+      metrics_.on_answer(response->outcome);
     } else {
       ++forwarded_answer_count_;
     }

@@ -96,13 +96,13 @@ void Metrics::on_step(Time now, const Node& node, bool kept) {
   ++step_count_;
   for (const Note& note : node.last_notes()) ++notes_[static_cast<size_t>(note.kind)];
   const Raft& raft = node.raft();
+  uint64_t count = node.proposed_count() - std::exchange(proposed_count_, node.proposed_count());
   if (!kept) {
     if (received_count_ > 0) proposed_.add(now - received_at_, received_count_);
     received_count_ = 0;
+    count += std::exchange(combined_count_, 0);
   }
   const LogIndex last = raft.log().last_index();
-  const uint64_t count =
-      node.proposed_count() - std::exchange(proposed_count_, node.proposed_count());
   if (raft.is_leader() && last > last_index_) {
     for (Stage* stage : stages()) stage->waiting.push_back({last, now, count});
   } else if (!raft.is_leader()) {

@@ -53,6 +53,13 @@ class Metrics {
     // To save time, read the clock only for the first request of each batch.
     if (received_count_++ == 0) received_at_ = now();
   }
+  // Call this when the requests of several clients were combined into one, so that the metrics
+  // still count every client. `saved_count` is the number of clients minus the number of requests.
+  void on_combined(uint64_t saved_count) {
+    request_count_ += saved_count;
+    received_count_ += saved_count;
+    combined_count_ += saved_count;
+  }
   // Updates the metrics. Call this after each step of `node`. `kept` is true if the server is
   // keeping some requests back for the next batch.
   void on_step(Time now, const Node& node, bool kept);
@@ -65,9 +72,7 @@ class Metrics {
     return !replied_.waiting.empty() && replied_.waiting.front().last <= applied_index_;
   }
   // Must be called for each answer to a client.
-  void on_answer(const ClientResponse& response) {
-    ++answers_[static_cast<size_t>(response.outcome)];
-  }
+  void on_answer(Outcome outcome) { ++answers_[static_cast<size_t>(outcome)]; }
 
   // Copies the histogram of command latencies into `status`.
   void add_to(net::Status& status) const {
@@ -110,6 +115,7 @@ class Metrics {
   std::array<uint64_t, kNoteCount> notes_{};  // how often the node has reported each kind of event
   Time received_at_;             // when the first of the received_count_ requests arrived
   uint64_t received_count_ = 0;  // requests that arrived since the last step of the node
+  uint64_t combined_count_ = 0;  // how many of these were combined with an earlier request
   LatencyHistogram proposed_;  // the time from the arrival of requests to the next step of the node
   LogIndex last_index_;        // the index of the last log entry after the previous step
   uint64_t proposed_count_ = 0;  // Node::proposed_count() after the previous step

@@ -133,6 +133,19 @@ def test_redis_cli_and_redis_benchmark():
         expect(counted and int(counted.group(1)) >= 22000, text[-2000:])
 
 
+def test_the_metrics_count_every_client_of_a_combined_request():
+    names = ("tally_requests_total", 'tally_answers_total{outcome="ok"',
+             'tally_stage_seconds_count{stage="committed"')
+    with RedisCluster() as cluster:
+        port = str(cluster.redis_ports[cluster.wait_served()])
+        run("redis-benchmark", "-p", port, "-t", "incr", "-n", "20000", "-c", "200", "--csv")
+        expect(cluster.value("counter:__rand_int__") == 20000, "every increment is applied")
+        for name in names:
+            # The nodes' own requests count, too, for example those that open sessions.
+            count = cluster.metric(name)
+            expect(20000 <= count < 22000, f"{name} is {count} after 20000 increments")
+
+
 def test_whole_pipelines():
     """Many libraries send all commands of a pipeline before they read the first answer. This
     must work for long pipelines, too.

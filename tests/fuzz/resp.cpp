@@ -73,6 +73,7 @@ class FuzzOwner final : public RedisOwner {
   explicit FuzzOwner(std::string_view bytes) : bytes_(bytes) {}
 
   void on_redis_request(Envelope&& envelope) override { requests_.push_back(std::move(envelope)); }
+  void on_redis_shared_answer(Outcome /*outcome*/) override {}
   const ReplicatedState& redis_state() const override { return state_; }
   bool redis_is_leader() const override { return bytes_.size() % 3 != 0; }
   std::string redis_leader_address() const override { return "127.0.0.1:1"; }

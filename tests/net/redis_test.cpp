@@ -39,6 +39,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
   // node. Requests are answered in order, but only when the test calls serve_one() or serve().
 
   void on_redis_request(Envelope&& envelope) override { requests_.push_back(std::move(envelope)); }
+  void on_redis_shared_answer(Outcome /*outcome*/) override { ++shared_answer_count_; }
   const ReplicatedState& redis_state() const override { return state_; }
   bool redis_is_leader() const override { return leads_; }
   std::string redis_leader_address() const override { return leader_address_; }
@@ -165,6 +166,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
   // How many log entries the node pretends to be behind the leader. A read is answered only after
   // that many more entries are applied.
   uint64_t index_ahead_ = 0;
+  size_t shared_answer_count_ = 0;
   std::deque<Envelope> requests_;
   std::unique_ptr<RedisServer> server_;
   std::vector<int> fds_;
@@ -416,6 +418,9 @@ TEST_F(RedisTest, AnUnknownOutcomeIsThatOfAllCommandsSentTogether) {
 
 TEST_F(RedisTest, ManyClientsShareOneRequestAndEachGetsItsOwnReplies) {
   ask("INCRBY full 9223372036854775807");
+  ask("INCR gone");
+  ask("INCR t");
+  for (int i = 1; i <= 30; ++i) ask(fmt::format("INCR c{}", i));
   const int overflows = crowd_says(1, "INCR full\r\n").front();
   const int leaves = crowd_says(1, "INCRBY gone 1000\r\nGET gone\r\n").front();
   const int transacts = crowd_says(1, "MULTI\r\nPING\r\nINCRBY t 7\r\nEXEC\r\n").front();
@@ -429,11 +434,12 @@ TEST_F(RedisTest, ManyClientsShareOneRequestAndEachGetsItsOwnReplies) {
   std::erase(fds_, leaves);
   serve();
   EXPECT_EQ(heard(overflows), "-ERR increment or decrement would overflow\r\n");
-  EXPECT_EQ(heard(transacts), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+PONG\r\n:7\r\n");
+  EXPECT_EQ(heard(transacts), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+PONG\r\n:8\r\n");
   for (size_t i = 0; i < others.size(); ++i) {
-    EXPECT_EQ(heard(others[i]), fmt::format(":{}\r\n:{}\r\n", i + 1, i));
+    EXPECT_EQ(heard(others[i]), fmt::format(":{}\r\n:{}\r\n", i + 2, i + 1));
   }
-  EXPECT_EQ(counters_in(state_).value("gone"), 1000);
+  EXPECT_EQ(counters_in(state_).value("gone"), 1001);
+  EXPECT_EQ(shared_answer_count_, 32u);
 }
 
 TEST_F(RedisTest, AllClientsOfASharedRequestLearnThatItsOutcomeIsUnknown) {
@@ -445,32 +451,54 @@ TEST_F(RedisTest, AllClientsOfASharedRequestLearnThatItsOutcomeIsUnknown) {
   step();
   for (const int fd : crowd) EXPECT_EQ(heard(fd).substr(0, 9), "-UNKNOWN ");
   EXPECT_EQ(server_->counts().unknown, 30u);
-  // The client that came first must now be alone in its request.
+  // The clients must no longer be tied together: an answer to one must not reach the others.
   requests_.clear();
-  say(crowd.front(), "INCR b\r\n");
-  serve();
-  EXPECT_EQ(heard(crowd.front()), ":1\r\n");
-  EXPECT_EQ(heard(crowd.back()), "");
+  for (const int fd : crowd) {
+    say(fd, "INCR a\r\n");
+    step();
+  }
+  for (const int fd : crowd) {
+    serve_one();
+    EXPECT_EQ(heard(fd), fmt::format(":{}\r\n", counters_in(state_).value("a")));
+  }
 }
 
 TEST_F(RedisTest, ASharedRequestHasALimitedSize) {
-  ask("INCR a");
   const std::string name(250, 'x');
+  ask("INCR " + name);
   crowd_says(100, "INCR " + name + "\r\n");
   loop_.turn(Time::min());
   EXPECT_EQ(server_->submit(monotonic_now()), 98u) << "the number of saved requests";
   EXPECT_EQ(requests_.size(), 2u);
   serve();
-  EXPECT_EQ(counters_in(state_).value(name), 100);
+  EXPECT_EQ(counters_in(state_).value(name), 101);
 }
 
-TEST_F(RedisTest, ClientsShareNoRequestNearTheLimitOnCounters) {
-  config_.limits.record_count_max = 20;
+TEST_F(RedisTest, ARefusedNewCounterDoesNotSpoilTheIncrementsOfOtherClients) {
+  ask("INCR a");
+  const int creates = crowd_says(1, "INCR a\r\nINCR new\r\n").front();
+  const std::vector<int> crowd = crowd_says(30, "INCR a\r\n");
+  step();
+  ASSERT_EQ(requests_.size(), 2u);
+  serve_one();
+  refuse_one(Outcome::kRejected, Reason::kRecordsFull);
+  EXPECT_EQ(heard(creates).substr(0, 17), "-ERR NOT_APPLIED ");
+  for (const int fd : crowd) EXPECT_EQ(heard(fd).substr(0, 1), ":");
+}
+
+TEST_F(RedisTest, AFollowerCombinesNothingAndShedsWhatDoesNotFitIntoItsSessions) {
+  config_.limits.waiting_count_max = 120;  // enough for one session with 63 requests
+  leads_ = false;
   start();
   ask("INCR a");
-  crowd_says(30, "INCR a\r\n");
+  const std::vector<int> crowd = crowd_says(63, "INCR a\r\n");
   step();
-  EXPECT_EQ(requests_.size(), 30u);
+  EXPECT_EQ(requests_.size(), 63u);
+  const int late = crowd_says(1, "INCR a\r\nINCR a\r\n").front();
+  serve();
+  EXPECT_EQ(heard(late).substr(0, 22), "-TRYAGAIN NOT_APPLIED ");
+  EXPECT_EQ(server_->counts().shed, 2u);
+  EXPECT_EQ(counters_in(state_).value("a"), 64);
 }
 
 TEST_F(RedisTest, ManyCountersAreReadAtOnce) {
