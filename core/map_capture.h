@@ -58,7 +58,7 @@ class MapCapture {
     last_ = Key(KeyView(copy->first));
     // The value that this key had when the snapshot began, or nullopt if the key was added later.
     const std::optional<Value>& old_value = copy->second;
-    // Skip a key that has no old value, because it does not belong in the snapshot.
+    // Skip a key that was added later, because it does not belong in the snapshot.
     if (old_value) use(KeyView(copy->first), *old_value);
     before_.erase(copy);
     return true;

@@ -147,8 +147,8 @@ class LogRecovery {
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
   size_t first_ = 0;
-  // True once recovery has started reading log entries. Damage that is found from then on begins
-  // right after the last entry read (`last_`), so the error report can use that index.
+  // True once recovery has started reading log entries. From then on, the error report can assume
+  // that any damage begins right after the last entry read (`last_`).
   bool replaying_ = false;
   // The positions at which the disk has reported a read error.
   std::vector<LogPosition> unreadable_;
@@ -201,8 +201,8 @@ Recovered LogRecovery::run(LogTail& tail) {
 
 // ---- Handling a damaged log ----
 
-// Remembers the term and vote from the log header at position `at`, unless a later header was
-// already seen. Call this for every header that could be the last valid one.
+// Every header in the log contains the node's term and vote. Call this for each valid header that
+// could be the newest, so that recovery ends up with the latest values.
 void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
   // Each write to the log (a batch) has a number. Remember the highest one. The header at the start
   // of a file has no such number, so its `batch` is 0.

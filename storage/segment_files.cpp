@@ -128,8 +128,8 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
     disk_.truncate(spare_name_, 0, kTruncate);
     return Result::kNothing;
   }
-  // These operations can safely be retried if the disk was full, because the file holds no data
-  // yet. Syncs are excluded, because a failed sync may already have lost the data.
+  // These steps only prepare a new log file that has no entries yet. So if the disk was full, they
+  // can safely be retried.
   const bool can_repeat =
       token == kCreate || token == kTruncate || token == kFill || token == kRename;
   if (status == DiskStatus::kNoSpace && can_repeat) {
@@ -140,6 +140,8 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
     if (spare_filled_ > 0) disk_.truncate(spare_name_, 0, kGiveBack);
     return Result::kNothing;
   }
+  // A failed sync is always fatal, even on a full disk. Retrying it is unsafe, because the unsynced
+  // writes may already be lost.
   if (status != DiskStatus::kOk) return Result::kFailed;
   switch (token) {
     case kCreate:

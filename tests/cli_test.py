@@ -720,9 +720,10 @@ class CliTest(unittest.TestCase):
         fine = self.write("fine.json",
                           Ran("sweep", "--seeds", "10..20", "--shard", "2/11", "--json").out)
         self.assertEqual(merge(fine).returncode, UNDECIDED)
-        # One seed occurs both in fine.json and in `paths`, but it was simulated with different
-        # flags. So merge_sweeps.py must not reject this seed as a duplicate.
-        self.assertEqual(merge(*paths, fine).returncode, VIOLATION)
+        # These result files share one seed, but ran it with different flags. So the merge must not
+        # reject the seed as a duplicate.
+        mixed = merge(*paths, fine)
+        self.assertEqual(mixed.returncode, VIOLATION)
         twice = merge(*paths, paths[0])
         self.assertEqual((twice.returncode, twice.stdout), (USAGE, ""))
         self.assertIn(f"seed 10 is in {paths[0]}, too", twice.stderr)

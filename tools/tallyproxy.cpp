@@ -260,8 +260,8 @@ class Proxy {
         // Skip links that are already listening. This loop only reopens closed ports.
         if (link.listener != nullptr) continue;
         if (now >= probe_at_) {
-          // During a simulated network failure, the port must be open. A closed port would tell
-          // clients that the server behind the proxy is down.
+          // Keep the port open during a simulated network failure. A closed port would make it look
+          // as if the server had crashed instead.
           const bool simulates_failure = link.mode != Mode::kPass;
           // Reopen the port once the server behind it accepts connections again. If listen() fails,
           // we try again at the next check.

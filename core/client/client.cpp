@@ -135,14 +135,19 @@ bool Client::is_last_attempt(const Request& request, const ClientResponse& respo
   // not retry, because the reply would be too long again.
   if (response.outcome == Outcome::kUnknown && response.reason == Reason::kBadRequest) return true;
   const bool keys_full = response.reason == Reason::kKeysFull;
-  // The command was not applied. Give up if retries are turned off, or if the cluster's table of
-  // idempotency keys is full. Retrying is then pointless, because the table can stay full for days.
-  if (!request.maybe_applied) return !config_.retry || keys_full;
-  // If the command had been applied, the leader would already have its idempotency key. So "no room
-  // for the key" from the leader means that we can safely stop retrying. Only the leader's answers
-  // have a nonzero index. We do not rely on a follower's answer, because its data may be out of
-  // date.
-  return keys_full && response.index != LogIndex(0);
+  if (!request.maybe_applied) {
+    // Give up if the cluster's table of idempotency keys is full. Retrying is pointless, because
+    // the table can stay full for days.
+    if (keys_full) return true;
+    return !config_.retry;
+  }
+  if (!keys_full) return false;
+  // Only the leader's answers have a nonzero index. Do not rely on a follower's answer, because its
+  // data may be out of date.
+  if (response.index == LogIndex(0)) return false;
+  // The leader had no room to store the command's idempotency key. If the command had been applied,
+  // the key would already be stored. So we can safely give up.
+  return true;
 }
 
 // Handles an answer that refuses the request for good.

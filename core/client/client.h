@@ -107,9 +107,10 @@ class Client {
       // as a Redis client. Otherwise empty.
       Origin origin = {};
     };
-    // The command's unique id, which keeps a retry from being executed twice. With std::monostate,
-    // the Client chooses the id itself. To fetch the result of an earlier command instead of
-    // executing a new one, pass the earlier id and leave the command empty.
+    // A unique id that keeps a retried command from running twice. Leave it unset to let the Client
+    // choose one.
+    //
+    // To fetch the result of an earlier command, send that command's id with an empty command.
     std::variant<std::monostate, Numbered, Keyed> identity = {};
   };
   // Reads from the state machine, and changes nothing.

@@ -61,8 +61,8 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
       return;
     }
   }
-  // If a follower has no room for the request's idempotency key, it refuses the request instead of
-  // forwarding it to the leader.
+  // Each follower has a copy of the table of idempotency keys. If the request's key does not fit
+  // into that table, refuse the request without asking the leader.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
     // We can promise "not applied" only because we have not forwarded the request. The network may

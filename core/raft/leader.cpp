@@ -557,8 +557,8 @@ bool Raft::forget_acknowledged(Progress& progress, const AppendReply& reply) {
 // Stops sending entries to a follower whose disk is full, because it would keep refusing them.
 void Raft::wait_for_room(Progress& progress) {
   note(NoteKind::follower_full, progress.id, progress.next_index.value());
-  // These two settings make the leader send only heartbeats. The follower's answers will tell us
-  // when its full disk has free space again.
+  // Send this follower only heartbeats for now. Its replies will tell us when its disk has free
+  // space again.
   progress.state = Progress::State::kProbe;
   progress.probe_outstanding = true;
   progress.inflight.clear();
@@ -669,8 +669,8 @@ bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
     return false;
   }
   if (progress.entries_due_at == kNever) progress.entries_due_at = now_ + config_.deferral;
-  // Do not delay new entries when a heartbeat is due. Reads trigger heartbeats, so a read may be
-  // waiting, and the follower may need the entries to answer it.
+  // Stop delaying the entries when a heartbeat is due. The heartbeat may be for a client's read,
+  // and the follower may need these entries to answer that read.
   return now_ < progress.entries_due_at && !heartbeat_due && transfer_to() == kNoNode;
 }
 

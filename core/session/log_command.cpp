@@ -36,8 +36,8 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
     // An empty command asks "was my command executed?". If the answer is no, the nodes store its
     // key, so that the command cannot run later.
     if (once->command.empty()) {
-      // Asking whether a command was executed rarely stores a new key. So each client address gets
-      // a much smaller key quota for such questions.
+      // Give each client address a much smaller key quota for result lookups, because a lookup
+      // rarely needs to store an idempotency key.
       command.origin_key_count_max = limits.origin_key_count_max / 20 + 1;
     } else {
       command.key_count_max = usable_keys(limits.key_count_max);

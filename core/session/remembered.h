@@ -32,12 +32,11 @@ struct Remembered {
   // executed any more, and the client can rely on the answer.
   void execute(LogTime now, std::string_view command, LogIndex index, StateMachine& machine);
 
-  // Answers a retried request without running it again: `out` gets the stored answer, marked as a
-  // duplicate.
+  // Copies the stored answer to `out` and marks it as a duplicate, so that a retried request does
+  // not run again.
   //
-  // If `command` differs from the original command, `out` gets the error kOtherCommand instead.
-  // This check is skipped if `command` is empty (a mere lookup), or if the original request was
-  // cancelled before it ran.
+  // If the retry has a different `command`, `out` gets the error kOtherCommand instead. The
+  // commands are compared only if both requests contain one.
   void repeat(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

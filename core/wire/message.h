@@ -143,8 +143,8 @@ enum class Outcome : uint8_t {
   kRejected = 3,
 };
 
-// Says why a request failed. The client also gets an Outcome, which says whether the request was
-// executed. Each value below names its usual Outcome.
+// Says why a request failed. Whether the request was executed is reported separately, as an
+// Outcome. The comment on each value names its usual Outcome.
 enum class Reason : uint8_t {
   // A write that a follower forwards may get Outcome::kUnknown instead of the outcome listed here.
   // The network may have duplicated the write, and the leader may have executed one copy.

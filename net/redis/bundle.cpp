@@ -8,8 +8,8 @@ namespace {
 // When a RedisBundle is cleared, buffers of up to this many bytes are kept, so that the next
 // commands need no new allocation. Larger buffers are freed.
 constexpr size_t kKeptBytes = 256;
-// The server limits how many commands are in progress. A large command counts as one extra command
-// for every 16 counters that it accesses.
+// The server limits its load by giving each command a weight. A command weighs 1, plus 1 for every
+// 16 counters that it accesses.
 constexpr size_t kOperationsPerWeight = 16;
 
 void put_value(int64_t value, bool resp3, std::string& out) {

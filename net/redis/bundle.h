@@ -65,10 +65,9 @@ class RedisBundle {
 
   // ---- Replying
 
-  // Appends one Redis reply to `out` for each command in this object. Returns how many of these
-  // replies are errors. `answers` holds the state machine's results for the commands. This function
-  // removes the results that it uses from the front. If `resp3` is true, the replies are encoded in
-  // version 3 of the Redis protocol.
+  // Converts the state machine's results in `answers` into Redis replies, one per command, and
+  // appends them to `out`. Advances `answers` past the results that were used. `resp3` selects
+  // version 3 of the Redis protocol. Returns the number of error replies.
   size_t put_replies(std::string_view& answers, bool resp3, std::string& out) const;
   // Appends an error reply for each command to `out`: `write_error` for increments and
   // transactions, and `read_error` for reads. Returns the number of replies.

@@ -131,10 +131,12 @@ std::string RedisServer::shed() {
 bool RedisServer::may_join_bundle(const Connection& connection, const RedisCommand& command) const {
   const RedisBundle& bundle = connection.bundle;
   const size_t names = parsed_.arguments.size() - 1;
-  // Only reads that name their counters can go into a log entry. So `names > 0` excludes DBSIZE,
-  // which counts all counters.
-  return command.kind == RedisCommandKind::kRead && names > 0 && !bundle.empty() &&
-         !connection.bundle_sent && !connection.bundle_closed && parsed_.consumed <= kBundleBytes &&
+  if (command.kind != RedisCommandKind::kRead) return false;
+  // A log entry must list the name of every counter that it accesses. So it cannot hold a command
+  // without names, such as DBSIZE.
+  if (names == 0) return false;
+  return !bundle.empty() && !connection.bundle_sent && !connection.bundle_closed &&
+         parsed_.consumed <= kBundleBytes &&
          bundle.read_count() + names <= kReadsPerIncrement * bundle.increment_count();
 }
 
@@ -260,7 +262,8 @@ void RedisServer::on_bundles_done(Connection& first, const Client::Done& done) {
   }
 }
 
-// Replies to all commands in the connection's bundle with an error. Increments get `error`.
+// Fails the client's pending commands. Increments and transactions get the message `error`, and
+// reads get a "no leader" error.
 void RedisServer::fail_bundle(Connection& connection, std::string_view error) {
   counts_.errors += connection.bundle.put_errors(error, kNoLeader, connection.out);
   end_bundle(connection);
@@ -362,8 +365,8 @@ void RedisServer::execute_transaction(Connection& connection) {
   const std::string error = admit({});
   if (!error.empty()) return fail(connection, error);
   connection.bundle.add_transaction(transaction->bundle);
-  // If the transaction would create too many counters, its whole log entry is refused. So near the
-  // counter limit, keep the client's later commands out of this entry, or they could fail with it.
+  // A log entry that creates too many counters fails as a whole. So if we are near that limit, stop
+  // adding commands to this entry.
   connection.bundle_closed = is_near_counter_limit(connection.bundle);
 }
 

@@ -47,10 +47,10 @@ constexpr Duration kTurnMax = std::chrono::milliseconds(10);
 // responses.
 constexpr Endpoint kReadsEndpoint = RedisServer::kFirstEndpoint;
 
-// A read that returns fewer bytes than requested has usually emptied the socket. These events warn
-// us that it may have stopped early instead:
-// - EPOLLRDHUP: the peer has closed its side. A read stops just before the end of the stream.
-// - EPOLLPRI: the peer has sent TCP out-of-band data. A read stops just before that data.
+// Normally, a short read means that the socket is empty. After these epoll events, we must read
+// again anyway:
+// - EPOLLRDHUP: the peer has closed its side, and only the next read will report that.
+// - EPOLLPRI: the peer has sent TCP out-of-band data, which makes a read stop early.
 constexpr uint32_t kStopsReadEarly = EPOLLRDHUP | EPOLLPRI;
 
 }  // namespace

@@ -228,9 +228,9 @@ class RedisServer final : public FrontEnd {
     Time read_by;           // reads that have no read index by this time get an error
     Time moved_at;          // while `blocked` is true: when the client last read or sent data
     size_t held_bytes = 0;  // the part of RedisServer::held_bytes_ that belongs to this connection
-    // Standard Redis commands, such as INCR, that the server will write to the log together, as one
-    // entry. There can be many, because a client need not wait for each reply. Always empty while
-    // the client has a TALLY.* command in progress.
+    // The client's standard Redis commands, such as INCR, that will share one log entry. Empty
+    // while a TALLY.* command is in progress, because the two kinds of commands never run at the
+    // same time.
     RedisBundle bundle;
     // The server can merge the commands of several connections into one Raft request. This points
     // to the connection whose commands come next in that request, or is null for the last.

@@ -151,7 +151,7 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
   // stop storing them for retries. Only increments require this option. The default, 1, deletes
   // nothing.
   if (!increments && !first) first = 1;
-  // An increment without FIRST is rejected, because the cluster would have to keep every answer.
+  // Reject an increment without the option FIRST, or the cluster's stored answers would pile up.
   if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
   if (*first < 1 || *sequence < *first) {
     return "ERR FIRST is 1 or more, and SEQ is FIRST or more: FIRST is the lowest SEQ that you "

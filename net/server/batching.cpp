@@ -10,9 +10,9 @@ namespace {
 // the upper limit; most waits are much shorter. We tried 0.5 ms, but that was too short under high
 // CPU load.
 constexpr Duration kGatherMax = std::chrono::milliseconds(2);
-// A client that gets an answer usually sends its next request right away. The leader waits for
-// these requests, to write them to disk together. It skips the wait if it has answered more clients
-// than this, because that would take too long.
+// After answering its clients, the leader waits for their next requests, to write them to disk
+// together. With more than this many clients, it does not wait, because collecting all their
+// requests would take too long.
 constexpr size_t kAnsweredMax = 24;
 // The leader waits for extra requests to fill a batch. If too few arrive this many times in a row,
 // it skips most future waits.
@@ -47,7 +47,8 @@ void Batching::on_turn(const Turn& turn) {
   // would just slow that client down.
   if (applied_count < 2) return;
   if (turn.answered_count == 0 || turn.answered_count > kAnsweredMax || !should_wait()) return;
-  // Wait for as many new requests as were just committed, so that they can share one disk write.
+  // If we have just committed 10 requests, the clients will probably send 10 new ones. Wait for
+  // them, and write them to disk together.
   wanted_ = applied_count;
   keeps_until_ = turn.ended + std::min(turn.began - batch_began, kGatherMax);
 }

@@ -37,9 +37,8 @@ constexpr Duration kDeferral = std::chrono::milliseconds(5);
 // The maximum number of connections to the HTTP port. It limits the memory for HTTP requests and
 // answers to about 200 MB.
 constexpr uint64_t kHttpConnectionsMax = 1000;
-// --segment-bytes sets the size of a log file. With several Raft groups in one process, each group
-// gets only a share of that size. This is the lower limit for a share, unless --segment-bytes
-// itself is smaller.
+// With several Raft groups, the configured log file size (--segment-bytes) is divided by the number
+// of groups. This division never shrinks a file below this size.
 constexpr uint64_t kDividedSegmentBytesMin = uint64_t{1} << 20;
 
 const char* role_text(const Raft& raft) {
@@ -365,13 +364,13 @@ Time HostedGroup::deadline(bool hears_clients) const {
 void HostedGroup::begin_turn(Time at, bool had_events) {
   if (disk_->has_news()) disk_->deliver();
   if (at >= transport_->deadline()) transport_->on_time(at);
-  // Run the Raft node only if one of these has happened:
-  // - A message has arrived.
-  // - A disk operation has finished.
-  // - A Redis or HTTP request may have arrived. These set no flag, so any socket event counts.
-  // - A deadline has passed.
-  has_stepped_ = has_news_ || disk_->delivered_count() != seen_disk_count_ ||
-                 (had_events && !front_ends_.empty()) ||
+  // The Raft node has work to do if a message has arrived or a disk operation has finished.
+  const bool has_work = has_news_ || disk_->delivered_count() != seen_disk_count_;
+  // The Redis and HTTP servers do not tell us when a request arrives. So assume that any socket
+  // event may have been such a request.
+  const bool may_have_request = had_events && !front_ends_.empty();
+  // Run the Raft node only if it may have work to do, or if a deadline has passed.
+  has_stepped_ = has_work || may_have_request ||
                  at >= std::min({node_deadline_, front_end_deadline(), batching_.keeps_until()});
   if (!has_stepped_) return;
   const std::string error = step(at);
@@ -413,8 +412,8 @@ std::string HostedGroup::step(Time at) {
   size_t saved_count = 0;
   for (FrontEnd* front_end : front_ends_) saved_count += front_end->submit(at);
   metrics_.on_combined(saved_count);
-  // If ten clients share one request, count it as ten. Otherwise, the leader would keep waiting for
-  // clients that have already sent their increments.
+  // The leader waits for a certain number of requests, to write them to disk together. If ten
+  // requests were merged into one, count all ten, or it would wait needlessly.
   const size_t kept_count = kept_.size() + saved_count;
   if (batching_.keeps() && batching_.is_over(at, kept_count)) {
     batching_.release(kept_count);
@@ -741,11 +740,11 @@ void HostedGroup::on_status_request(net::Status& status) {
     out.clear_directory_id();
   }
   status.set_changing_members(raft.is_changing_members());
-  // Just after a restart, Raft may not know yet that this node joined long ago. So check the member
-  // list saved on disk as well.
+  // Just after a restart, Raft may not know yet that this node is already a member of the group. So
+  // also ask `node_file_`, which has the member list on disk.
   const bool is_joining = !raft.has_joined() && node_file_.waits();
-  // The operator needs the data directory's id to add this node to the group. At all other times,
-  // keep the id secret.
+  // Reveal the data directory's id only while this node waits to join, because the operator needs
+  // it to add the node. Later, an attacker could use it to impersonate the node.
   if (is_joining) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());

@@ -30,10 +30,11 @@ class LoopThreads {
   // gets stuck in a blocking call. Returns when both threads have finished.
   void run(const std::function<bool()>& turn);
 
-  // Lets the event loop make a blocking call, such as a disk sync. Normally returns true. Returns
-  // false if the call took so long that a second thread has taken over the loop. The loop's data
-  // then belongs to that thread, so the caller must return without touching it.
-  // REQUIRES: called from the callback that was passed to run(), and may_block() returns true.
+  // Runs `block`, a function that may block, such as a disk sync. If it takes too long, another
+  // thread takes over the event loop and this function returns false. The caller must then not
+  // touch the loop's data.
+  // REQUIRES: called from inside run().
+  // REQUIRES: may_block() returns true.
   bool block(const std::function<void()>& block);
   // Returns true if a second thread is ready to take over the event loop. Only then may the calling
   // thread make a blocking call.

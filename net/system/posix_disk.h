@@ -96,10 +96,10 @@ class PosixDisk final : public Disk, private Watcher {
   // Starts the pending disk sync on a worker thread.
   // REQUIRES: has_held_sync().
   void release_sync();
-  // Runs the pending disk sync on the calling thread. Its result is reported later, by deliver().
-  // If the sync takes too long, a standby thread from `threads` continues the event loop, and this
-  // function returns false.
-  // REQUIRES: called on the event loop's thread; has_held_sync() and threads.may_block() are true.
+  // Runs the pending disk sync on the calling thread; deliver() reports the result later. Returns
+  // false if the sync took so long that another thread has taken over the event loop.
+  // REQUIRES: called on the event loop's thread.
+  // REQUIRES: has_held_sync() and threads.may_block().
   bool sync_here(LoopThreads& threads);
   // Some disk operations run directly on the event loop's thread, so nothing wakes the loop when
   // they complete. Returns true if such a result is waiting. Call deliver() to report it.

@@ -442,9 +442,12 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
-  // More handshakes may follow, because the peer sends one for each Raft group. If none is
-  // accepted, give up after kGroupsMax refusals, or when on_time() finds that time is up.
-  const bool may_get_more = !inbound.greeted && ++inbound.refused_count < kGroupsMax;
+  // Count the refusals on a connection that has had no successful handshake yet. We close such a
+  // connection after too many refusals, or after a timeout.
+  if (!inbound.greeted) ++inbound.refused_count;
+  // The peer sends one handshake for each of its Raft groups, up to kGroupsMax. So more handshakes
+  // may follow the one that we refused.
+  const bool may_get_more = !inbound.greeted && inbound.refused_count < kGroupsMax;
   // Several Raft groups can share one connection. We have refused the handshake of one group, but
   // the others may still need the connection. Close it only if they do not.
   if (inbound.is_shared && (!inbound.senders.empty() || may_get_more)) return;

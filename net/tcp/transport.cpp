@@ -446,12 +446,12 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   may_be_known_ |= std::exchange(link.asked, false);
   // The time between the attempts doubles with each failure (exponential backoff).
   const uint64_t doublings = std::min<uint64_t>(link.failure_count, 10);
-  // If TLS has failed and we may fall back to plain TCP, the next attempt must use the same
-  // address.
-  const bool try_next_address = !was_ready && !link.plain_next;
+  // Retry the same address if the connection had been working, or if only TLS failed and we will
+  // now try plain TCP.
+  const bool keep_address = was_ready || link.plain_next;
   // connect() uses failure_count as an index into the peer's addresses, so incrementing it selects
   // the next address.
-  if (try_next_address) ++link.failure_count;
+  if (!keep_address) ++link.failure_count;
   const Duration interval = std::min(kRetryMin * (int64_t{1} << doublings), kRetryMax);
   // Each node shifts its retry times by a random offset, so that a restarted peer is not contacted
   // by all nodes at once.
@@ -542,8 +542,8 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   const uint64_t known = node_file_.peer_directory_id(peer.id);
   if (reply.refusal() != net::REFUSAL_NONE) {
     net::Refusal refusal = reply.refusal();
-    // Each node's data directory has a random id, which outsiders should not know. So we trust a
-    // reply that contains the id that we have stored for this peer.
+    // The id of the peer's data directory works like a password. If the reply contains the right
+    // id, we believe that it really comes from that peer.
     const bool is_authentic = known != 0 && reply.directory_id() == known;
     // REFUSAL_LEFT_BEHIND makes this node shut down, because the group has continued without it. Do
     // not believe it if an attacker could have sent it.
@@ -579,8 +579,8 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   // The peer tells us how many log writes we once reported to it. We signed that report, so check
   // the signature in case the peer is lying.
   if (node_file_.is_proven(reply.known_batch(), reply.known_batch_proof())) {
-    // Remember the highest number of log writes that we are known to have made. If our log now has
-    // fewer, it has lost entries.
+    // Keep the highest count of our log writes that any peer remembers. If our own count is lower,
+    // we have lost data.
     known_batch_ = std::max(known_batch_, reply.known_batch());
   }
   Connection& connection = *link.outbound->connection;
@@ -617,8 +617,8 @@ size_t Transport::refusing_count() const {
 }
 
 bool Transport::may_be_known() const {
-  // A peer stores our id during the handshake. This flag is set once a handshake has succeeded, or
-  // a connection has failed while our handshake was unanswered.
+  // This flag is true if a peer may have stored our id during an earlier handshake. Either that
+  // handshake succeeded, or its connection failed before we got an answer.
   if (may_be_known_) return true;
   // A peer that has not answered our handshake may still have received it and stored our id. Its
   // answer may have been lost.

@@ -120,8 +120,8 @@ class ContradictionFinder {
       weaker_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // Add the successful increments that are not in `kept` as if they had timed out. Leaving them
-    // out would make a read that saw their effect look wrong.
+    // Even if we ignore an increment's result, a read may have seen its effect. So keep the
+    // increment in the history, with an unknown outcome.
     for (const Completed& op : ops_.completed) {
       // The operations that we are checking had all finished by the time `ret_max`. An increment
       // that started later cannot have affected them, so skip it.

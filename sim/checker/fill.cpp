@@ -156,11 +156,12 @@ class ChainFiller {
   // Returns true if we can skip requirement number `s`, because meeting the next requirement
   // guarantees that this one is met too.
   bool is_implied_by_next(uint32_t s) const {
-    // Each element of stages_ requires the counter to reach some value by a time limit. Skipping
-    // stages_[s] saves the caller one step of the search. This is safe only if a next requirement
-    // exists and lies between the same two successful operations (it has the same `item`). The next
-    // requirement then asks for at least the same value.
-    if (s + 1 == stages_.size() || stages_[s + 1].item != stages_[s].item) return false;
+    // Skipping a requirement saves one search step, but the last requirement must always be
+    // checked.
+    if (s + 1 == stages_.size()) return false;
+    // "The counter must reach 8" covers "it must reach 5", but only if no successful operation ran
+    // between these two points. In that case, the next requirement never asks for a lower value.
+    if (stages_[s + 1].item != stages_[s].item) return false;
     // Return true if no increment was invoked between the deadlines of this stage and the next.
     // Both stages then choose from the same increments.
     return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
@@ -239,8 +240,8 @@ class ChainFiller {
   // that is at least as good. Removes any worse solutions.
   // REQUIRES: all these solutions reach the same counter value.
   bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
-    // The loop never both removes an element and returns early. That would mean that one element of
-    // `others` is worse than another, and we never store such elements.
+    // The loop below can return early, but only before it has removed anything. That is because no
+    // element of `others` makes another one redundant.
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;

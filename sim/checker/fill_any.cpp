@@ -379,8 +379,8 @@ class AnyFiller {
     // exceed the memory limit.
     if (bytes > frame.held_bytes) {
       if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
-      // This count leaves out the frame's fixed overhead. That is accurate enough, because the
-      // overhead is smaller than `bytes`.
+      // Record only the vector's memory, and ignore the size of `frame` itself. The vector is the
+      // larger part, so this is accurate enough.
       frame.held_bytes = bytes;
     }
     return true;
@@ -462,8 +462,8 @@ class AnyFiller {
     }
     candidates_.resize(kept);
     if (kept == 0) return 0;
-    // At most, the search can add up all candidate increments plus one more, because the last
-    // increment that it picks need not be a candidate.
+    // Add 1, because the search may complete a sum with one increment that is not in the list of
+    // candidates.
     return candidate_count + 1;
   }
 
@@ -499,8 +499,8 @@ class AnyFiller {
       const uint32_t c = candidates_[i];
       const Class& cls = classes_[c];
       if (cls.delta >= amount || cls.left() <= taken_of(c)) continue;
-      // This increment would be the largest of the `size` that we still need. So it is too small if
-      // `cls.delta * size < amount`. The test divides, because the multiplication could overflow.
+      // This is `cls.delta * size < amount`, written so that it cannot overflow. If it holds, even
+      // `size` increments this large cannot add up to `amount`.
       const bool too_small = cls.delta <= (amount - 1) / size;
       // The loop tries the largest increments first. So once an increment is too small, all
       // remaining ones are too small as well.
@@ -524,14 +524,15 @@ class AnyFiller {
                                                [&](const Part& part) { return part.cls == c; }));
   }
 
-  // Checks whether some of the unanswered increments can add up to the counter's rise at `stage`.
-  // Returns false only if that is certainly impossible, which proves the history wrong.
+  // Returns false only if no combination of unanswered increments adds up to the given jump in the
+  // counter's value, which proves a violation. True only means "maybe".
   bool some_subset_fits(size_t stage) const {
     const uint64_t amount = amount_of(stage);
-    // For each increment size, count the increments that were sent early enough to have caused the
-    // counter's rise.
+    // counts[c] will be the number of increments that add classes_[c].delta.
     std::vector<uint64_t> counts(classes_.size(), 0);
     for (const PoolOp& op : pool_) {
+      // An increment that was sent after the counter had already risen cannot have caused that
+      // rise.
       if (op.invoke > stages_[stage].limit) break;
       // Count this increment even if it may be needed elsewhere in the history. Counting too few
       // could make us reject a correct history, but counting too many cannot.
@@ -595,8 +596,8 @@ class AnyFiller {
   const std::vector<PoolOp>& pool_;
   Budget& budget_;
   std::vector<Class> classes_;  // sorted by delta
-  // The search moves forward in time through the history. It must not use an increment before the
-  // client has sent it. This is the number of increments sent so far.
+  // How many increments the clients had sent by the point in the history that is being checked.
+  // Only these can have taken effect by then.
   size_t released_ = 0;
   // The stack of the backtracking search. Each frame holds one guess, so that the search can go
   // back and try another if the guess was wrong.
@@ -616,9 +617,8 @@ class AnyFiller {
   // Each element is an index into classes_, which holds all amounts. The final, exhaustive search
   // ignores this shortlist.
   std::vector<uint32_t> candidates_;
-  // Lists which increments the search can still pick to explain why the counter rose, such as "+5
-  // twice, +3 once". Sorted largest first. Used only when the search falls back to trying every
-  // combination.
+  // The unused increments that the search can still pick, grouped by size, largest first. The
+  // checker needs this list only when it tries every possible combination.
   std::vector<AvailableDelta> available_deltas_;
   // The combination of increments that extend() is building.
   Choice choice_;

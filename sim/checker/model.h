@@ -93,8 +93,8 @@ enum class Answer : uint8_t {
 struct Explanation {
   std::string text;              // one or more sentences
   std::vector<size_t> culprits;  // positions in the history of the operations that `text` names
-  // True if the operations in `culprits` prove the violation, whatever the other operations
-  // returned. For example, two increments by 1 both returned 5 on a counter that only grows.
+  // True if the operations in `culprits` alone prove the violation. For example, on a counter that
+  // only grows, two increments by 1 cannot both return 5.
   bool contradictory = false;
 
   void blame(uint32_t index) { culprits.push_back(index); }

@@ -133,9 +133,10 @@ bool MonotoneSolver::sweep() {
 // that can lead to a stage, sorted by value. The function begins with the element before
 // `*next_late`, and lowers `*next_late` for each element that it has handled.
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
+  // True if this jump in the counter's value comes after the last successful operation.
   const bool at_end = gap.item == item_count_;
-  // Some increments were refused because the counter had reached gap.to or more. Skip them if a
-  // successful operation follows the gap. The caller has then already dealt with them.
+  // Skip the refused increments which show that the counter had reached `gap.to`. The caller has
+  // already used their times to compute `limit`, unless `at_end` is true.
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;
   }
@@ -198,9 +199,9 @@ Answer MonotoneSolver::plan_stages() {
   return check_bounds();
 }
 
-// An increment can limit the counter's new value, as in "add 1, but do not exceed 10". Returns kOk
-// if this algorithm can handle the limits of the unanswered increments. Otherwise returns
-// kNotApplicable, and the slower search in search.h takes over.
+// Returns kOk, or kNotApplicable if increments that timed out have conditions (such as "do not
+// exceed 10") that are too complex for this class. The slower algorithm in search.h then takes
+// over.
 Answer MonotoneSolver::check_bounds() const {
   if (stages_.empty() || pool_.empty()) return Answer::kOk;
   // This solver does not support lower bounds such as "add 1 only if the result is at least 5".
@@ -209,7 +210,8 @@ Answer MonotoneSolver::check_bounds() const {
   // An increment may carry a maximum, as in "add 1, but do not exceed 10". The maximums do not
   // matter if no jump in the counter's value goes above the lowest one.
   if (gaps_.empty() || gaps_.back().to <= pool_upper_min_) return Answer::kOk;
-  // This solver supports upper bounds only if all increments that got no reply have the same one.
+  // This algorithm can handle a limit such as "do not exceed 10" only if all increments with an
+  // unknown outcome have the same limit.
   return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 

@@ -221,9 +221,8 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
       value_at(stages_[first].from), unanswered);
 }
 
-// Suppose that a read returned 12, and only increments that got no reply could have taken the
-// counter there. But all of them said "add 1, but do not exceed 10". This function writes the error
-// message for such a violation.
+// Writes the error message for a counter that exceeded its limit. For example, a read returned 12,
+// although every increment that could explain this said "do not exceed 10".
 void MonotoneSolver::explain_bounds(const Stage& stage) {
   const std::string goal = explain_goal(stage);
   const std::string from = explain_from(stage);

@@ -163,8 +163,8 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
     // This increment was refused because the counter was too high, so some operation must have
     // raised the counter that far. Find that operation.
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
-    // Only a bug in the checker can make the lookup fail. Continuing is safe, because
-    // verify_linearization() would catch a wrong final order.
+    // Only a bug in the checker can make this condition true. Continuing is safe, because
+    // verify_linearization() double-checks the checker's result later.
     if (reached == heights.end()) continue;
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);

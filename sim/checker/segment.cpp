@@ -28,8 +28,8 @@ void choose_from_start(const History& history, const CheckResult& result,
   for (const size_t index : segment.path) {
     last_invoke = std::max(last_invoke, history[index].invoke_ns);
   }
-  // Add the operations that had no effect, such as failed requests. They may bring the total up to
-  // twice the usual limit, kShownMax.
+  // Add the operations that had no effect, such as failed requests. Stop if the report reaches
+  // 2 * kShownMax operations.
   for (const size_t index : by_invoke) {
     if (effective[index]) continue;
     if (history[index].invoke_ns > last_invoke || segment.shown.size() >= 2 * kShownMax) break;

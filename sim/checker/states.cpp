@@ -191,19 +191,20 @@ void StateSpace::take_increment(uint32_t p) {
 // Returns true if `state` and scratch_ have made the same progress: they have the same counter
 // value, and the same operations left to process. Unanswered increments are not compared.
 bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
-  // Compare the cheap numbers before the slow lists of pending operations. `lateness` sums the
-  // finish times of the successful increments so far, so different sums mean different states.
+  // Compare the lists of pending operations last, because that is slow. Any difference in the cheap
+  // fields already proves that the states differ.
   return state.lateness == scratch_.lateness && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Helps to drop redundant search states. `used` counts the timed-out increments of each kind that
-// an older state has applied. Returns true if the new state has applied at least as many of every
-// kind.
+// Returns true if no count in `used` is greater than the corresponding count in scratch_used_. Both
+// arrays count the timed-out increments that a search state has applied.
 bool StateSpace::spent_no_more(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
+    // The new state (scratch_used_) is not redundant if it has more of these increments left to use
+    // than the old state (`used`).
     if (used[c] > scratch_used_[c]) return false;
   }
   return true;
@@ -435,8 +436,8 @@ uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128
   const uint32_t whole = static_cast<uint32_t>(count);
   const int64_t last_sent_at = cls.invokes[used + whole - 1];
   const int64_t deadline = layer.states[s].limit;
-  // An increment cannot take effect before the client sends it. So give up if the last increment
-  // that we need was sent after the deadline.
+  // All the increments must take effect by `deadline`. That is impossible if one of them was sent
+  // later.
   if (last_sent_at > deadline) return 0;
   // Check that none of these `count` equal increments would take the counter out of bounds. They
   // all move the counter in the same direction, so it is enough to check the first and the last

@@ -228,8 +228,8 @@ class StateSpace {
     // The batch begins with `first_count` identical increments from classes_[first_class].
     size_t first_class;
     uint32_t first_count;
-    // Identifies the second increment of a mixed pair, such as the +5 in "+1, +5", as an index into
-    // classes_. It is kNone if all increments in the batch are identical.
+    // If the batch consists of two different increments, such as +1 and +5, this is the index of
+    // the second one in classes_. Otherwise, it is kNone.
     size_t second_class;
   };
 

@@ -249,7 +249,8 @@ void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
   // entries, which the new leader needs to send to a lagging follower.
   raft.set_snapshot_bytes(1'000'000'000);
   raft.set_snapshot_interval_ms(100'000 * election_ms);
-  // A node discards its old log entries only when a TAKE_SNAPSHOT fault makes it take a snapshot.
+  // Normally, a node keeps some old log entries after a snapshot, for slow followers. Keep none, so
+  // that a TAKE_SNAPSHOT fault really discards them.
   raft.set_kept_log_bytes(0);
 }
 

@@ -401,10 +401,12 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   Params base = scenario.swarm() ? draw_params(seed) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;
-  // The parameters in `base` are meant for a single Tally group with counters. If we are testing
-  // anything else, adjust them, for example to turn off faults that the system cannot survive.
+  // The default parameters are meant for one cluster of our own Raft library. Adapt them to any
+  // other system, for example by disabling faults that it cannot survive.
   const std::unique_ptr<System> system = make_system(spec.params);
   if (system != nullptr) fit_params(*system, base);
+  // The default parameters assume that the state machine stores only counters. Adapt them for other
+  // state machines, whose snapshots are larger.
   if (!has_counters(spec.params)) fit_to_larger_state(base);
   // We have just adjusted the default parameters for the system under test. The user's own settings
   // must still override these defaults. So apply the user's settings again.

@@ -158,9 +158,9 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   // How long the random faults go on.
   const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
-  // Even a short run should get several faults. So limit the average time between faults to a
-  // quarter of `rest_ms`, the time available for them. A gap is at most twice the average, so the
-  // first fault comes in the first half of that time.
+  // Limit the average time between faults, so that even a short run gets several faults and the
+  // first one comes early. A gap is at most twice the average, so the first fault comes in the
+  // first half of `rest_ms`.
   faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
   faults.set_calm_start_ms(middle_ms);
@@ -181,9 +181,8 @@ void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   if (trigger.has_when()) {
     const int64_t deadline_ms = trigger.has_deadline_ms() ? trigger.deadline_ms() : calm_from_ms;
     trigger.set_deadline_ms(std::max(trigger.from_ms(), std::min(deadline_ms, calm_from_ms)));
-    // A fault that waits for a condition may start late. Limit it to half of the final calm period,
-    // so that it still ends well before the run does. That period lasts kCalmTimeouts election
-    // timeouts.
+    // A fault that waits for a condition may start late. Limit its duration to half of the run's
+    // final calm period, so that it still ends well before the run does.
     length_ms = kCalmTimeouts / 2 * election_ms;
   }
   // Shorten the fault to `length_ms` if it would last longer. A missing duration means that there

@@ -87,7 +87,8 @@ const Story::NodeState* commit_of_entry(const RunResult& result, const Story& st
   // These two checks detect wrong answers to clients, such as a read that missed a committed log
   // entry.
   const bool is_wrong_answer = oracle == "witness" || oracle == "reads";
-  // We show when the entry was committed to explain such an answer. Other checks skip this.
+  // Knowing when a log entry was committed helps to explain a wrong answer to a client. Other
+  // violations do not need it.
   if (!is_wrong_answer) return nullptr;
   const std::vector<Story::NodeState>& states = story.node_states();
   const auto commit =
@@ -264,8 +265,8 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
 bool is_exact_repeat(const std::vector<Named>& named, const Story::Line& line, Deeds& deeds) {
   if (is_landmark({}, line)) deeds.clear();
   const bool is_about_failure = is_named(named, line);
-  // Count trace lines about the failure under a separate key. Otherwise, they could be hidden as
-  // repeats of harmless lines with the same text.
+  // A request that caused the failure may look exactly like earlier, harmless requests. Count it
+  // separately, so that it is not hidden as a duplicate.
   const std::string key = is_about_failure ? "involved " + line.who : line.who;
   return ++deeds[{key, line.text}] > kRepeatsShownMax;
 }

@@ -668,8 +668,10 @@ class Shrinker {
     }
   }
 
-  // ---- One round of removing faults, operations and clients that the bug does not need
+  // ---- Simplifying a failing run
 
+  // Makes one pass over the failing run, and removes the faults, operations and clients that are
+  // not needed to reproduce the bug.
   void reduce(Thoroughness thoroughness) {
     silence_noise();
     list_operations();
@@ -832,11 +834,10 @@ class Shrinker {
     // hanging run take longer.
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
-    // To save time, stop trying extra seeds once two attempts to reproduce the bug with default
-    // parameters have been unsuccessful.
+    // Retrying with extra random seeds is slow, so stop doing it once this step has failed twice.
     const uint64_t extra_seeds = calm_tries_ < 2 ? kOtherSeeds : 0;
-    // With the default parameters, the run may miss the bug just by chance. So retry it with other
-    // seeds.
+    // Check whether the simplified run still shows the bug. It may miss the bug by chance, so try
+    // other random seeds too.
     if (accept_with_any_seed(candidate, extra_seeds)) return;
     ++calm_tries_;
     // Resetting all parameters at once went too far: the run no longer fails. So try to reset one

@@ -1,9 +1,8 @@
-// A long failing run is hard to debug. This file generates short runs that resemble its end, in the
-// hope that one of them shows the same bug.
+// Generates short random runs that resemble the end of a long failing run. The caller tries
+// thousands of them, to find one that shows the same bug and is easier to debug.
 //
-// Removing operations one by one does not always work. Some bugs need exact timing, such as a crash
-// during one particular write, and every removal changes the timing. So the caller tries thousands
-// of short runs, until one of them has the right timing.
+// Simply shortening the long run does not always work, because some bugs need exact timing, such as
+// a crash during one particular write. Removing any operation changes the timing.
 #pragma once
 
 #include <cstdint>

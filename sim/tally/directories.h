@@ -29,8 +29,8 @@ class Directories {
   // either node refuses the connection. For example, nodes refuse a peer that has lost its data and
   // restarted with an empty disk.
   bool are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
-  // Returns true if `host` may count `peer` towards a quorum. A peer that has lost its data does
-  // not count until `host`'s own member list shows that the peer was added again.
+  // Returns true if `host` may count `peer` towards a quorum. If `peer` has replaced its disk, it
+  // counts only once the new disk appears in `host`'s own member list.
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
   // Call this whenever the node on `host` has handled an event. It updates our copy of the node's
   // member list.

@@ -94,9 +94,9 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     if (request.is_read) {
       message.operation = QueryRequest{.query = std::move(request.bytes)};
     } else {
-      // The node remembers each request's key to detect duplicates. This request is never forwarded
-      // and arrives only once, so a random, short-lived key is enough. The short lifetime keeps old
-      // keys from bloating the snapshots.
+      // ExecuteOnceRequest requires a key for detecting duplicates. This request is never forwarded
+      // and arrives only once. So use a random key, and let it expire quickly to keep snapshots
+      // small.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),
                                              .command = Bytes::passing(request.bytes)};

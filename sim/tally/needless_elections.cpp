@@ -158,8 +158,8 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
       // The leader has just changed the group's membership, so record the new members.
       meet_members(host, node);
     } else {
-      // These two checks count a quorum of the current members. They are skipped right after a
-      // membership change, because the leader may still have counted the old members.
+      // Run these quorum checks only if the membership has not just changed. Otherwise, the leader
+      // may have acted on the old member list, and we would report a false bug.
       check_leads_on(host, node, oracles);
       check_room(host, node, oracles);
     }

@@ -680,8 +680,9 @@ void TallyOracles::check_elected(const TallyHost& host, const Watched& watched) 
   const bool no_disk_replaced = std::all_of(
       nodes_.begin(), nodes_.end(), [](const Watched& each) { return each.earlier.empty(); });
   const bool members_unchanged = watched.members_at.size() == 1;
-  // If the voters have never changed, skip counting the votes. check_vote_shown() checks that
-  // nobody votes twice in a term, which then rules out two leaders in one term.
+  // As long as the group keeps its original members and disks, it is enough to check that nobody
+  // votes twice in a term. That rules out two leaders in one term, and check_vote_shown() already
+  // checks it.
   if (members_unchanged && no_disk_replaced) return;
   const Raft& raft = host.node().raft();
   std::vector<NodeId> voters{host.id()};

@@ -116,8 +116,8 @@ class TallyOracles final : public Oracles {
     LogTime log_time;
     // The virtual time at which the entry was first seen in a log.
     VirtualTime seen_at;
-    // The total by which the simulator had set clocks forward, on all hosts, when this entry was
-    // created. Log timestamps may run ahead of simulated time by this much.
+    // The sum of all forward clock jumps that the simulator had injected before this entry was
+    // created. Log timestamps may be ahead by this much.
     Duration jumped;
   };
   struct Committed {

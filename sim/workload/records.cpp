@@ -114,7 +114,7 @@ class RecordsModel final : public StateMachine {
       // A request selects records either by id, as in "h1", or by labels in braces, as in
       // "{env = a}".
       const bool has_id = begin == std::string_view::npos;
-      // Even a request without an id can have a version. It follows the braces, as in
+      // Check whether a version number, such as "@7", directly follows the closing brace, as in
       // "{env = a}@7".
       const bool has_only_version = !has_id && text.substr(end + 1).starts_with('@');
       if (has_id || has_only_version) stream >> id;

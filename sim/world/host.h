@@ -126,8 +126,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Says when the simulator should crash this host. A crash can happen before a disk write, after a
   // write, before a sync, or after a sync. The enum DiskPoint names these four moments.
   struct CrashPoints {
-    // One flag for each of these moments, indexed by DiskPoint. If a flag is set, the host crashes
-    // the next time that moment comes.
+    // Says where the host should crash next, indexed by DiskPoint. For example, next[kBeforeSync] =
+    // true means "crash just before the next sync".
     std::array<bool, 4> next{};
     // The host counts its disk writes and syncs over the whole run. It crashes when a count reaches
     // a number listed here. For example, ordinals[kBeforeSync] = {3} means "crash just before the

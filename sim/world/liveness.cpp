@@ -220,8 +220,8 @@ void LivenessPhase::after_event() {
 // they lead, picks the one with the highest term.
 const Host* LivenessPhase::leader() const {
   const Host* found = nullptr;
-  // Ignore the hosts that were not restored after the faults. They no longer run, so one of them
-  // may still wrongly claim to be the leader.
+  // Skip the hosts that the simulator has stopped for good. A stopped leader never steps down, so
+  // it would still claim to lead.
   for (const uint32_t number : healed_) {
     const Host& host = *env_.hosts[number];
     if (!host.has_node() || !host.status().is_leader()) continue;

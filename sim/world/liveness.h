@@ -60,9 +60,8 @@ class LivenessPhase {
   // Once the faults have ended, call this for each event that a node reports, such as "received a
   // piece of a snapshot".
   void see_note(const Host& host, const Note& note);
-  // Call this after every event once the faults have ended. If the nodes have reached their current
-  // goal, such as committing a command, it sets the next goal. Partial progress extends the
-  // deadline.
+  // Checks how far the cluster has recovered, and gives it more time if it is making progress. Call
+  // this after every event once the faults have ended.
   void after_event();
   // Called when the deadline for the cluster's recovery arrives. Decides whether the nodes have
   // passed, have failed, or get more time.
@@ -123,8 +122,8 @@ class LivenessPhase {
   // growing. The simulator therefore measures progress only on the entries that already existed
   // when it began to wait. This is the index of the last of these entries.
   LogIndex work_end_;
-  // The highest result of work_done() during the current wait. We compare each new result with it,
-  // to see whether the nodes are still making progress.
+  // How much work, such as committing entries, the recovering nodes have done so far. If this
+  // number stops growing, they may be stuck.
   uint64_t work_done_ = 0;
   // For each host, the highest-numbered snapshot piece that it has received. Receiving further
   // pieces counts as progress, so that a long snapshot transfer does not fail the run.

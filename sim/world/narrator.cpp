@@ -238,10 +238,12 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
-  // Record whether the node has answered a read ("get ...") from its own data. If its inputs
-  // (`causes`) include an answer to the same request, it has only forwarded the leader's answer.
-  node.read |=
-      request.starts_with("get ") && node.causes.find("to " + request) == std::string::npos;
+  if (!request.starts_with("get ")) return;
+  // If the node has just received the leader's answer to this request, it is only passing that
+  // answer on.
+  const bool is_forwarded = node.causes.find("to " + request) != std::string::npos;
+  // Record whether the node has answered the read from its own data.
+  node.read |= !is_forwarded;
 }
 
 void Narrator::message_ends(VirtualTime at, const Packet& packet, MessageType type,

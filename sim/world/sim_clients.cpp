@@ -377,8 +377,8 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // The probe only tests whether the nodes can commit. Even a rejection, such as "all sessions are
-  // in use", proves this: the nodes reject a probe's request only after they have committed it.
+  // The nodes reject the prober's request only after they have committed it. So even a rejection,
+  // such as "all sessions are in use", proves that they can commit. The prober tests nothing else.
   if (prober && response.outcome == Outcome::kRejected) probe_done_ = true;
   // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
@@ -395,14 +395,14 @@ void SimClients::check_expired(SimClient& client, const SessionId& own_session, 
   const bool left = std::any_of(sends.begin(), sends.end(), [](const Client::Send& send) {
     return std::holds_alternative<CloseSessionRequest>(send.request.operation);
   });
-  // A client also loses its session by asking to close it (`left`). That is not an expiry.
+  // A client gives up its session in two cases: it closes the session itself (`left`), or a node
+  // says that the session has expired.
   const bool was_told_expired = !left && client.client->session() != own_session;
   // A node has told the client that its session has expired. Report a bug if the session is in fact
   // still open.
   if (was_told_expired) oracles_.on_expired(own_session, index);
-  // The client has a separate session for commands that must survive its restart. A node may have
-  // failed one of these commands with "session expired". If so, check that the node told the truth
-  // about that session.
+  // Some commands use a second session, which the client keeps across restarts. If such a command
+  // failed with "session expired", check that its session has really expired.
   for (const Client::Done& done : client.client->dones()) {
     if (done.reason != Reason::kExpired) continue;
     const SessionId& session = client.lanes[done.operation_id].numbered.session;

@@ -137,8 +137,8 @@ class SimClients {
   struct SimClient {
     std::optional<Client> client;
     std::vector<Lane> lanes;
-    // The client's newest request in its normal session (not `kept_session`). The client sometimes
-    // reuses its sequence number for a different command, to test that the nodes reject this.
+    // The newest request in the client's main session. The client sometimes sends a different
+    // command with the same sequence number, to test that the nodes reject it.
     ExecuteRequest newest;
     // True if the client has already reused its newest sequence number for a different command. It
     // makes this deliberate mistake at most once per number, to test the nodes.

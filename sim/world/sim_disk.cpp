@@ -218,8 +218,8 @@ bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskSta
   if (frozen_) return false;
   host_.disk_point(is_sync(call) ? DiskPoint::kBeforeSync : DiskPoint::kBeforeWrite, name);
   if (frozen_) return false;
-  // A call has no file if it acts on the directory, as a rename does, or if the file does not
-  // exist.
+  // `slot` is kNone if the file does not exist, or if the operation acts on the directory, as a
+  // rename does.
   const bool has_file = slot != kNone;
   const uint64_t key = has_file ? files_[slot].key : 0;
   // Give this call a serial number. Each file counts its own calls, and calls without a file share

@@ -289,9 +289,8 @@ void World::after_step(Host& host) {
   narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
 }
 
-// Gives the clients more time if they have received almost no answers, because we need answers to
-// check. Returns true if it added time. Called just before the simulator would end the phase with
-// faults (the safety phase).
+// Extends the run if the clients have received too few answers for us to check. Returns true if it
+// did. Call this just before fault injection ends.
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;

@@ -239,8 +239,8 @@ TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
   for (size_t i = 0; i < history.size(); ++i) history[i].client = i;
   const CheckResult result = check_history(history, {});
   EXPECT_EQ(result.verdict, Verdict::kOk) << result.reason;
-  // One counter value explains all 200 rejections: if it is too high for the smallest increment, it
-  // is too high for all of them. So the checker should need one short search, not 200.
+  // A single high counter value explains why all 200 increments were rejected for exceeding their
+  // limit. So the checker should need one short search, not 200.
   EXPECT_LT(result.states_visited, 1000u);
 }
 

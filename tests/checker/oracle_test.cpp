@@ -39,11 +39,12 @@ TestCase with_only_culprits(const TestCase& small, const std::vector<size_t>& cu
   for (size_t i = 0; i < small.history.size(); ++i) {
     Operation op = small.history[i];
     if (std::find(culprits.begin(), culprits.end(), i) == culprits.end()) {
-      // Erase this operation's result. An increment that may have changed the counter must stay in
-      // the history, as "unknown". Any other operation can be dropped.
+      // An increment that may have changed the counter must stay in the history. Reads and failed
+      // increments change nothing, so they can be dropped.
       const bool effective =
           op.status == Operation::Status::kOk && op.kind == Operation::Kind::kAdd;
       if (!effective && op.status != Operation::Status::kUnknown) continue;
+      // Keep the operation, but erase its result, as if the client had never received an answer.
       op.status = Operation::Status::kUnknown;
       op.return_ns.reset();
     }

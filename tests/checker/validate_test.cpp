@@ -147,8 +147,8 @@ TEST_F(VerifyLinearization, RefusesScatteredCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
-  // Make the read (operation 1) return a stale 0. A verifier that has forgotten the counter's value
-  // would assume 0, and miss this error.
+  // Make the read wrongly return 0, the counter's initial value. A verifier that had forgotten the
+  // earlier increment would accept this answer.
   history_[1].value = 0;
   // Operations 0 and 1 use the same counter, but operation 3 uses another. So the verifier must
   // reject an order that puts 3 between them.

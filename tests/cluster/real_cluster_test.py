@@ -1562,9 +1562,8 @@ def test_a_read_without_a_majority_fails_fast():
 
 def test_dev_cluster():
     """Tests the commands of `./dev cluster` in the way in which README.md describes them."""
-    # Use only ports above 61,000, which are unlikely to clash with other tests or the operating
-    # system. tools/dev/cluster.py computes all ports from one base port. Its Redis ports are about
-    # 1,700 below the base, so leave room for them.
+    # Keep all ports above 61,000, where they are unlikely to clash with other programs. The
+    # cluster's Redis ports are about 1,700 below `base`.
     base = random.SystemRandom().randrange(62_800, 64_400)
     with tempfile.TemporaryDirectory() as home:
         environment = dict(os.environ, TALLY_CLUSTER_DIR=home, TALLY_CLUSTER_PORT=str(base))

@@ -347,8 +347,8 @@ def test_a_few_addresses_cannot_take_all_keys():
         said = json.loads(cluster.ctl("--json", "outcome", "hits", "--once", "lost", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
         cluster.wait_equal()  # every node checks the limits with its own copy of the keys
-        # `tallyctl outcome` has reported this increment as not applied. To keep that true, the
-        # cluster has stored the increment's key, and refuses any late copy.
+        # The cluster has told the client that this increment was not applied. So it must refuse the
+        # increment if it arrives later, or that answer would become false.
         said = cluster.ctl(*lost, code=5).stderr
         expect("never_applied" in said, said)
 

@@ -145,9 +145,8 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
-  // Act as a follower that passes on the leader's error "too many idempotency keys". A follower
-  // reports the outcome "unknown" here. The network may have duplicated the forwarded request, and
-  // the leader may execute the other copy.
+  // A follower reports "unknown" if the leader had no room for the key. The network may have
+  // duplicated the forwarded request, and the leader may execute the copy.
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
   // The answer has a log index (7), so it comes from the leader, and is not the guess of an
   // outdated follower. So the client must stop retrying, and return the error to its caller.

@@ -296,8 +296,8 @@ TEST_F(RaftMembers, AChangeThatNeedsANodeWhoseProcessHasEndedIsRefusedAtOnce) {
   EXPECT_EQ(members(3), Members(members_of({1, 3})));
 }
 
-// A new leader refuses a membership change until a majority of the proposed voters has answered it.
-// If they were down, the change would get stuck.
+// A new leader refuses to change the voters until it has heard from a majority of the new voters.
+// Without a running majority, the change could never finish.
 TEST_F(RaftMembers, ANewLeaderReliesOnlyOnVotersThatHaveAnsweredIt) {
   group.isolate(3);
   group.step(1, {Transfer{NodeId(2)}});

@@ -655,10 +655,11 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
     pass(config_.raft.heartbeat_interval);
     keep_leading();
     if (storage_.in_flight_) sync();
-    // After ten heartbeat intervals without new entries, the node must make a second, empty write.
-    // Writes never overlap, so it proves that the first write finished.
+    // After ten heartbeat intervals without new entries, the node must make exactly one more write.
     EXPECT_EQ(count(), i < 9 ? 1u : 2u) << i;
   }
+  // The last write must be empty. A node starts a write only after the previous one has finished,
+  // so even an empty write proves that the previous one is complete.
   EXPECT_TRUE(storage_.writes_.back().entries.empty());
   EXPECT_FALSE(storage_.writes_.back().hard_state);
 }
@@ -1202,8 +1203,8 @@ TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
     const uint64_t passed = last_to<ClientRequest>(3)->request_id;
     receive(3,
             ClientResponse{.request_id = passed, .outcome = Outcome::kRejected, .reason = reason});
-    // kRefused means that the counter would go out of bounds. The leader remembers this answer, so
-    // no copy of the request can succeed.
+    // If the leader refuses an increment because the counter would go out of bounds, it saves that
+    // answer. Duplicates get the saved answer and are never executed.
     const bool surely_failed = reason == Reason::kRefused;
     // The follower may report "rejected" only if the error proves that the increment was never
     // executed. Otherwise, it must report "unknown".

@@ -25,9 +25,7 @@ struct Step {
   uint64_t key = 0;        // only for kAddOnce
   uint64_t origin = 0;     // only for kAddOnce
   // The arguments of a command that increments a counter (kAdd, kAddOnce) or closes a session
-  // (kClose). Here, `request.session` is not an id, but counts back from the newest session: 0 is
-  // the newest, 1 the one before, and so on. Real ids do not exist yet when we generate the
-  // commands.
+  // (kClose). In a generated command, `request.session` is not an id: 0 means the newest session.
   SessionIncrement request;
 };
 
@@ -275,6 +273,8 @@ RC_GTEST_PROP(ReplicatedStateProperty, AgreesWithTheModel, ()) {
   for (Step step : script) {
     now += step.advance;
     ++index;
+    // The commands were generated before any session id existed. So they choose a session by age: 0
+    // is the newest, 1 the second newest, and so on.
     const uint64_t back = std::min<uint64_t>(step.request.session.number, opened.size() - 1);
     step.request.session.number = opened[opened.size() - 1 - back];
     // Every third increment repeats an earlier request.

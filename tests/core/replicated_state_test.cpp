@@ -339,8 +339,8 @@ TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   // The table holds two idempotency keys. Lower its limit to one, so that it stays full even if the
   // expired key is deleted.
   const uint64_t key_count_max = 1;
-  // Reusing an expired key must succeed even in a full table. If the node deleted the key and then
-  // refused, it would lose its only record of the first increment.
+  // Reusing an expired idempotency key must succeed even when the key table is full. The node must
+  // not delete its only record of the key and then store nothing.
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, key_count_max), ok(3)) << "the limit is lower now";
 }
 

@@ -56,10 +56,11 @@ TEST_F(HeldSessionsTest, ManyAddressesComeAndGo) {
     EXPECT_TRUE(open(origin));
     open_.clear();
   }
-  // Check that HeldSessions has forgotten session 1, which belonged to address 1. To find out, mark
-  // this session as open again. The address must still get its full limit of three new sessions. If
-  // session 1 were remembered, it would get only two.
+  // Pretend that the very first session is open again. HeldSessions should have forgotten that
+  // session, so this must have no effect.
   open_.insert(1);
+  // Address 1 must get all three sessions that its limit allows. If its old session were still
+  // remembered, it would get only two.
   for (int i = 0; i < 3; ++i) EXPECT_TRUE(open(1));
 }
 

@@ -188,8 +188,8 @@ TEST(Tls, HandshakesWaitWhenTheyHaveTakenTheirTime) {
   server.credentials.spend_handshake_time(kStranger, std::chrono::seconds(1));
   EXPECT_TRUE(server.receive());
   EXPECT_FALSE(server.stream.has_tls());
-  // The server must have left the client's first message in the socket, because the event loop
-  // returns to a postponed handshake only when its socket is readable.
+  // The server has postponed the TLS handshake. Check that the socket is still readable, because
+  // otherwise the event loop would never resume the handshake.
   pollfd readable{.fd = server.fd, .events = POLLIN, .revents = 0};
   EXPECT_EQ(poll(&readable, 1, 0), 1);
   complete_handshake(client, server);

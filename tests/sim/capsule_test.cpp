@@ -165,10 +165,10 @@ TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
   // Convert the saved run to the old file format, which has one hash per 64 events instead of one
   // per event.
   old.clear_marks();
-  // With so few hashes, the simulator cannot tell whether the replay reached the same fault. So it
-  // must not report the bug as fixed.
+  // The old file format has too few hashes to prove that the replay injected the same fault. So the
+  // simulator must not report the bug as fixed.
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);
-  // Find the first hash after the fault, by rounding up to a multiple of 64.
+  // Find the first event after the fault that has a hash in the old file format.
   const uint64_t hash_after_fault = (first_fault / 64 + 1) * 64;
   old = parted_at(whole, hash_after_fault + 1);
   old.clear_marks();

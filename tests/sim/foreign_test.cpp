@@ -245,9 +245,8 @@ TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   // The leader begins with 250 entries that the followers lack. While they copy these entries, the
   // simulator must not report the cluster as stuck.
   EXPECT_EQ(verdict(leader_begins_with(250)), "ok");
-  // The leader begins with no old entries, so the followers have no catching up to do that could
-  // excuse a delay. The logs keep growing, but clients are not served for about 25 s. The simulator
-  // must report this, and not mistake the growth for progress.
+  // The followers are up to date and keep storing new entries, but commit nothing for about 25 s.
+  // The simulator must report the cluster as stuck.
   EXPECT_EQ(verdict(leader_begins_with(0)), "the healed nodes do not serve");
 }
 

@@ -698,9 +698,8 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
   expect_silent();
 }
 
-// Checks that the simulator raises no false alarm when a node has forgotten its vote because its
-// disk was wiped, and later restarts. This is safe, because the node refuses to vote again in that
-// term.
+// A node may forget its vote when its disk is wiped. The simulator must not report this as a bug,
+// even after the node restarts.
 TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);
@@ -710,6 +709,8 @@ TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
   // sees only the restart, and not the repair before it. It must still raise no alarm.
   start(actor.is_repaired_and_restarts());
   expect_silent();
+  // The node may have voted in term 1 before it lost its disk. To be safe, it must refuse to vote
+  // in that term.
   EXPECT_EQ(actor.votes_for(3, 1).raft().hard_state().voted_for, kForgottenVote);
 }
 

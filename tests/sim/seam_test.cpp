@@ -375,8 +375,8 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
   ASSERT_EQ(finish(), DiskStatus::kOk);
   EXPECT_EQ(write(200'000), DiskStatus::kOk);
   writeback_error = EIO;
-  // A large write goes to the failing device at once. It must return the error, because the kernel
-  // reports each error only once.
+  // The kernel reports this disk error during the large write, and will not repeat it at the next
+  // sync. So the write itself must fail.
   EXPECT_EQ(write(200'000), DiskStatus::kIoError);
   // A small write succeeds even on a failing device, because it stays in the kernel's cache until
   // the next sync.

@@ -371,8 +371,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   add("put hosts h2 size=7");
   // "h2@21" means "the record h2, but only if it has version 21". Request 21 wrote that version.
   add("delete hosts h2@21");
-  // Use a fake simulator in which the Nth request writes version N. A run fails only if it writes
-  // the record h2 and ends by deleting it. The delete must name h2's version or a lower one.
+  // Use a fake simulator with an invented bug: a run fails if request number N writes "h2", and the
+  // last request is "delete hosts h2@M" with M <= N.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;

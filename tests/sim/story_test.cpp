@@ -108,11 +108,12 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   EXPECT_EQ(text.find("fault 1: "), std::string::npos) << text;
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
-  // The note "... N lines in between" must appear only if lines were really omitted. Test a
-  // borderline case in which none are: the text is one line over the limit, but that line is too
-  // important to drop.
   const size_t line_count = outline_of(result, world.story(), 0).lines.size();
+  // Ask for one line fewer than the explanation has. explain_text() still prints every line,
+  // because the one line over the limit is too important to drop.
   const std::string nearly_all = explain_text(spec, result, world.story(), line_count - 1);
+  // The note "... N lines in between" stands for omitted lines, so it must not appear in a complete
+  // text.
   EXPECT_EQ(nearly_all.find("lines in between"), std::string::npos) << nearly_all;
 }
 

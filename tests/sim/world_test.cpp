@@ -410,7 +410,8 @@ TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
               period_ms: 1000 }
       fault { trigger { at_ms: 1000 } duration_ms: 10 kind: OLD_COPY target { role: LEADER } })",
                                      /*seed=*/4));
-  // Node 3's endless wait is not a bug, but the simulator once reported it as one (seed 273075427).
+  // Node 3 is right to keep waiting for node 2. The simulator must not report this as a bug, as it
+  // once did (seed 273075427).
   EXPECT_FALSE(result.violation) << why(result);
   EXPECT_FALSE(result.liveness_excused);
 }

@@ -460,9 +460,8 @@ TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   ASSERT_TRUE(write());
   EXPECT_EQ(prepared(), kChunkBytes);
   while (node.wal->end().offset < kSegmentBytes / 4) ASSERT_TRUE(write());
-  // The log prepares its next file in advance by filling it with zeros. It must do so about twice
-  // as fast as the current file grows, so that the next file is ready when the current one is half
-  // full.
+  // For each byte written to the current log file, about two bytes of the next file must be
+  // preallocated. That way, the next file is ready early.
   EXPECT_GE(*prepared(), 2 * node.wal->end().offset);
   EXPECT_LT(*prepared(), 2 * node.wal->end().offset + kChunkBytes);
 
@@ -583,7 +582,8 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
   // at which log index the damage begins.
   constexpr uint64_t kDamagedFile = 2;
   constexpr uint64_t kRemovedFile = 1;
-  // The message must therefore say "at or before" the damaged file's last index.
+  // When the exact index of the damage is unknown, the error message must give an upper bound: the
+  // last index in the damaged file.
   const std::string expected_start =
       fmt::format("wal-0000000000000002 offset 0, at or before index {}: ", last_index_of_second);
   EXPECT_TRUE(message_with(kDamagedFile, kRemovedFile).starts_with(expected_start))
@@ -1031,8 +1031,8 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
   // simply discard the entry.
   node.world.flip(segment_name(1), batch + 200, 1);
   const Recovered recovered = node.start();
-  // Recovery must ignore the fake headers inside the corrupt entry. Otherwise, it would think that
-  // more writes followed, and report a damaged log.
+  // Recovery must not report a damaged log. It would do so if it mistook the forged headers in the
+  // client's data for real, later writes.
   EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
   EXPECT_EQ(recovered.entries.size(), 1u);
 }
@@ -1288,8 +1288,8 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                  .log_time_ns = 0,
                  .payload = "old"},
                 old);
-  // The snapshot store recognizes its own disk writes by their tokens. It never uses this token
-  // here, so it will ignore the test's write.
+  // Every disk write carries an id, called a token. Pick one that the snapshot store is not using,
+  // so that it ignores the test's own write.
   constexpr DiskToken kUnusedToken = SnapshotStore::kFirstToken + (99 << 8);
   // Simulate a faulty disk: overwrite one piece of the snapshot file with old data. The snapshot
   // store must detect this.

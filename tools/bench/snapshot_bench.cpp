@@ -230,12 +230,12 @@ class Snapshots {
   Snapshots(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
       : state_(state), file_(file), piece_bytes_(piece_bytes) {}
 
-  // Does a small amount of snapshot work, and returns true if none is left. `time` says whether
-  // there is still time to start another snapshot.
-  bool step(bool time) {
+  // Writes a little more of the current snapshot. After finishing one, starts another if
+  // `keep_going` is true, and otherwise returns true to say that all work is done.
+  bool step(bool keep_going) {
     if (!file_.idle()) return false;
     if (!reader_) {
-      if (!time) return true;
+      if (!keep_going) return true;
       reader_.emplace(state_, piece_bytes_);
       pieces_ = 0;
       bytes_ = 0;

@@ -88,9 +88,8 @@ std::string read_slurm(SlurmTask& task, bool& is_set) {
   return {};
 }
 
-// Finds out which part of the seeds this Slurm task must run: part `index` of `count`, counting
-// from 1. If `count` is 0, sets it to the number of tasks. Returns an error message, or an empty
-// string on success.
+// The seeds are divided among `count` parallel Slurm tasks. Sets `index` to this task's number,
+// counting from 1. Returns an error message, or an empty string on success.
 std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& count) {
   // If the user gave the total number of tasks (`count`), use it. Slurm's total is wrong when the
   // user restarts only some of the tasks.
@@ -114,6 +113,7 @@ std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& cou
         task.count, task.least, task.step, task.id);
   }
   index = (task.id - task.least) / task.step + 1;
+  // The caller passed 0 for `count`, which means "use the number of tasks that Slurm reports".
   count = task.count;
   return {};
 }
