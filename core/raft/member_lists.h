@@ -46,8 +46,10 @@ class MemberLists {
   const MemberList& own() const { return own_; }
   void set_own(MemberList list);
   // Stores the member list that node `from` has sent us, replacing its previous list. Lists from
-  // non-members are ignored. `from` is kNoNode if the list comes from our own disk, where we keep a
-  // copy in case our log is lost.
+  // non-members are ignored.
+  //
+  // This node also keeps a copy of its own list on disk, in case its log is lost. To add that copy,
+  // pass kNoNode as `from`.
   void add_report(NodeId from, MemberList list);
 
   // This node may have missed a change of the members. So this function looks for `id` not only in

@@ -190,8 +190,8 @@ uint64_t Sessions::hash() const {
   return hash_sum_;
 }
 
-// Marks the session's hash as out of date. It is recomputed later, which saves work: most stored
-// answers are deleted so soon that they never have to be hashed.
+// Marks the session's hash as out of date. Recomputing it later saves work, because most stored
+// answers are deleted by then.
 void Sessions::mark_changed(Session& session) {
   if (session.has_changed) return;
   if (changed_.size() == kChangedSessionsMax) update_hashes();

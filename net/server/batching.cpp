@@ -40,7 +40,8 @@ void Batching::on_turn(const Turn& turn) {
   }
   deaf_until_ = Time::min();
   const Time batch_began = std::exchange(batch_began_, kNever);
-  // The leader waits for more requests only right after it has committed a batch.
+  // After a commit, the answered clients will soon send new requests. At other times, there is no
+  // reason to delay the next disk write.
   const bool just_committed = batch_began != kNever;
   if (!just_committed) return;
   // A batch with only one command suggests that there is only one client. Waiting for more requests

@@ -94,8 +94,8 @@ class NodeFile {
   // REQUIRES: the list is committed, because the file cannot go back to an earlier list.
   std::string store_members(const MemberList& list);
 
-  // Returns how many batches of entries the log should contain at least. For example, if this
-  // returns 100 but the log has only 90 batches, entries were lost.
+  // Returns how many log writes (batches) this node is known to have made. If this returns 100 but
+  // the log has only 90 batches, entries were lost.
   uint64_t batch() const { return content_.batch(); }
   // Notes that this node has written `batch` batches to its log. Only the first nonzero count is
   // saved to disk immediately, as evidence that a log exists. Returns an error message, or an empty

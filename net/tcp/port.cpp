@@ -113,8 +113,8 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
     // The answers for one client usually come in a row. This answer is for a different client, so
     // the previous client's answers are probably complete.
     const auto previous = inbound_.find(dirty_.back());
-    // If at least kEarlyBytes of answers are queued on the `previous` connection, send them right
-    // away. Its client can then work on them while the node answers other clients.
+    // Answers are normally collected and sent later. But if many are queued for the previous
+    // client, send them now, so that it can work on them while the node answers other clients.
     if (previous != inbound_.end() && previous->second.connection->queued_bytes() >= kEarlyBytes) {
       previous->second.connection->send_early();
     }

@@ -382,8 +382,9 @@ void StateSpace::expand_completed(const Layer& layer, size_t s, Layer& next) {
   const State& state = layer.states[s];
   const uint32_t* pending = layer.pending.data() + state.pending_begin;
   const uint32_t* candidates = layer.candidates.data() + state.candidate_begin;
-  // Suppose that increments A and B both take the counter from 5 to 7, and A was answered earlier.
-  // Then try only A. This loses no solution: wherever B before A is valid, A before B is valid too.
+  // If two increments could come next and both returned the same value, the search tries only the
+  // one that was answered first. That is enough: in any valid order that begins with the other one,
+  // the two could be swapped.
   best_.clear();
   for (uint32_t c = 0; c < state.candidate_count; ++c) {
     const uint32_t i = candidates[c];

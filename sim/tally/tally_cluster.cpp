@@ -117,9 +117,9 @@ std::optional<std::vector<Member>> TallyCluster::next_members(
   std::vector<Member> next = next_step(leader, fault, targets);
   if (next == leader.members().list()) return std::nullopt;
   const TallyHost& host = host_at(leader.number());
-  // A member's directory id identifies its disk, so that a replaced disk can be detected. The
-  // group's original members start with 0, which means unknown. Fill in their ids from what the
-  // leader knows, as a real leader does.
+  // A member's directory id identifies its disk, so that a replaced disk can be detected. For
+  // the group's original members, this id is 0 (unknown) at first. A real leader fills in the ids
+  // that it has learned, so the simulator does the same.
   for (Member& member : next) {
     if (member.directory_id != 0) continue;
     member.directory_id =

@@ -658,8 +658,8 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
     // After ten heartbeat intervals without new entries, the node must make exactly one more write.
     EXPECT_EQ(count(), i < 9 ? 1u : 2u) << i;
   }
-  // The last write must be empty. A node starts a write only after the previous one has finished,
-  // so even an empty write proves that the previous one is complete.
+  // The extra write has no content. It only proves to crash recovery that the previous write was
+  // completed, because a node never starts a write before the previous one has finished.
   EXPECT_TRUE(storage_.writes_.back().entries.empty());
   EXPECT_FALSE(storage_.writes_.back().hard_state);
 }

@@ -109,8 +109,8 @@ TEST(Story, OfManyFaultsTellsTheLast) {
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
   const size_t line_count = outline_of(result, world.story(), 0).lines.size();
-  // Ask for one line fewer than the explanation has. explain_text() still prints every line,
-  // because the one line over the limit is too important to drop.
+  // Set the limit one line below the length of the explanation. The text must still be complete,
+  // because the one line over the limit is important, so explain_text() keeps it.
   const std::string nearly_all = explain_text(spec, result, world.story(), line_count - 1);
   // The note "... N lines in between" stands for omitted lines, so it must not appear in a complete
   // text.

@@ -630,8 +630,8 @@ std::string Changer::go_to(const MemberMap& target) {
           is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalPatience);
       if (is_final) return why;
     }
-    // A changed status message means progress, except while we wait for a node to catch up. That
-    // message includes the leader's log length, which grows even if the node is stuck.
+    // If the status message (`why`) has changed, we have made progress. The exception is the wait
+    // for a node to catch up: its message can show the leader's log length, which may grow anyway.
     const bool made_progress = !waits && why != progress;
     // Restart the timeout, because the command should give up only when it stops making progress.
     if (made_progress) until = monotonic_now() + timeout_of(flags_);
