@@ -396,8 +396,8 @@ std::string overlap_reason(const Operation& a, const Operation& b) {
       b.client, b.sequence, b.invoke_ns, a.sequence, *a.return_ns);
 }
 
-// Looks for two operations of the same client that overlap in time. If it finds several such pairs,
-// it returns the earliest in the file.
+// Looks for two operations of the same client that overlap in time. If there are several such
+// pairs, it prefers one that is early in the file, but does not compare all of them.
 Conflict find_overlap(const History& history) {
   const auto positions = sorted_positions(history, [](const Operation& op) {
     return std::tuple(op.client, op.invoke_ns,
