@@ -138,16 +138,14 @@ bool Client::is_last_attempt(const Request& request, const ClientResponse& respo
   if (!request.maybe_applied) {
     // Give up if the cluster's table of idempotency keys is full. Retrying is pointless, because
     // the table can stay full for days.
-    if (keys_full) return true;
-    return !config_.retry;
+    return keys_full || !config_.retry;
   }
+  // Applying a command stores its idempotency key. So if the leader has no room for the key, the
+  // command was never applied, and we can safely give up.
   if (!keys_full) return false;
   // Only the leader's answers have a nonzero index. Do not rely on a follower's answer, because its
   // data may be out of date.
-  if (response.index == LogIndex(0)) return false;
-  // The leader had no room to store the command's idempotency key. If the command had been applied,
-  // the key would already be stored. So we can safely give up.
-  return true;
+  return response.index != LogIndex(0);
 }
 
 // Handles an answer that refuses the request for good.
