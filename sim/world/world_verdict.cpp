@@ -27,10 +27,10 @@ void World::judge_vacuity() {
   const uint64_t answer_count = clients_.counts().ok + clients_.counts().rejected;
   // One answer may belong to the simulator's own health check at the end of the run. So only a
   // second answer proves that a client got one.
-  const bool clients_got_answer = answer_count >= 2;
+  const bool has_enough_answers = answer_count >= 2;
   if (result_.committed_count == 0 && cluster_->has_status()) {
     result_.reason = "nothing was committed in the safety phase";
-  } else if (!clients_got_answer) {
+  } else if (!has_enough_answers) {
     result_.reason = "no operation of a client was compared";
   } else if (!spec_.plan.empty() && fired == 0) {
     result_.reason = "no fault of the plan fired";
