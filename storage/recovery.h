@@ -76,11 +76,11 @@ struct LogTail {
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 
-// Call this after loading the snapshot and the log into `result`.
-// - If the log conflicts with the snapshot, or is older, its entries are dropped.
-// - If entries are missing between the snapshot's end and the log's start, the outcome is kDamaged.
+// Ensures that the log in `result` continues where the snapshot in `result` ends.
+// - If the log conflicts with the snapshot or ends before it, the log's entries are dropped.
+// - If entries are missing between the snapshot and the log, the outcome is kDamaged.
 //
-// `damage` tells the user which snapshot files were skipped as damaged ("" if none).
+// `damage` is a message that names the damaged snapshot files. It is empty if there are none.
 void join_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
                    Recovered& result);
 

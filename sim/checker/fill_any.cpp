@@ -534,8 +534,8 @@ class AnyFiller {
       // An increment that was sent after the counter had already risen cannot have caused that
       // rise.
       if (op.invoke > stages_[stage].limit) break;
-      // Count this increment even if it may be needed elsewhere in the history. Counting too few
-      // could make us reject a correct history, but counting too many cannot.
+      // Count this increment even if another part of the history may need it. That is safe: an
+      // extra increment can only turn the result from "impossible" into "maybe".
       if (op.delta <= amount) ++counts[class_of(op.delta)];
     }
     std::vector<uint64_t> summands;

@@ -15,8 +15,8 @@ inline constexpr int64_t kMargin = 16;  // in pixels, like all sizes on the page
 // shortened.
 class Axis {
  public:
-  // One moment on the time axis. It normally has no width. But if an operation both starts and ends
-  // at this moment, it is widened to fit the operation's label.
+  // The position of one moment on the time axis. `begin` and `end` are normally equal. They differ
+  // if an operation starts and ends at this moment, because its label needs room.
   struct Place {
     int64_t time;
     // Where to draw the start of an operation that is invoked at `time`, in pixels from the left

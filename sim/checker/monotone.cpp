@@ -133,10 +133,10 @@ bool MonotoneSolver::sweep() {
 // that can lead to a stage, sorted by value. The function begins with the element before
 // `*next_late`, and lowers `*next_late` for each element that it has handled.
 void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
-  // True if this jump in the counter's value comes after the last successful operation.
+  // True if `gap` comes after the last successful operation.
   const bool at_end = gap.item == item_count_;
-  // Skip the refused increments which show that the counter had reached `gap.to`. The caller has
-  // already used their times to compute `limit`, unless `at_end` is true.
+  // Some refused increments prove that the counter had reached `gap.to`. Skip them, because `limit`
+  // already takes their times into account. For the gap at the end, it does not, so keep them.
   while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;
   }

@@ -257,8 +257,8 @@ class StateSpace {
   void add_several(Layer& layer, size_t s, size_t i, Layer& next);
   void add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
 
-  // The search keeps a record of the steps that it has tried. Cleaning up this record is not worth
-  // the effort until it has this many entries.
+  // The search records the steps that it tries. It deletes no abandoned steps until the record has
+  // this many entries, because that would free little memory.
   static constexpr size_t kTrailCountMany = size_t{1} << 16;
 
   const int64_t initial_;

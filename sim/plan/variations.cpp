@@ -114,9 +114,8 @@ Params open_params(const VariationDrawer& drawer, const Params& drawn, const Sce
   return params;
 }
 
-// `drawn` holds randomly chosen parameters. This function copies some of them, such as the message
-// loss rate, to `params`. It never copies timeouts, because the test scenario depends on its own
-// timing.
+// Copies some of the random parameters in `drawn`, such as the message loss rate, to `params`.
+// Timeouts are never copied, because the scenario depends on its own timing.
 void change_params(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   // Replace the scenario's limit on the number of events. That limit is too low once
   // add_random_faults() has added more faults to the run.

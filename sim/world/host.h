@@ -142,9 +142,9 @@ class Host : public tally::Clock, private SimDiskHost {
   // REQUIRES: the host has crashed during a disk call at least once.
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
-  // Each function below passes an event to the node, and returns:
-  // - true if the node has handled the event and is still alive. last_notes() says what it did.
-  // - false otherwise, for example if the node has queued the event to handle it later in a batch.
+  // Each function below passes an event to the node. It returns true if the node has handled the
+  // event and is still alive. last_notes() then says what the node did. An event that the node has
+  // only queued for later does not count as handled.
 
   bool on_deliver(Packet&& packet);
   bool on_timer(uint64_t generation);

@@ -289,8 +289,8 @@ void World::after_step(Host& host) {
   narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
 }
 
-// Extends the run if the clients have received too few answers for us to check. Returns true if it
-// did. Call this just before fault injection ends.
+// A run proves nothing if its clients got almost no answers. This function gives such a run more
+// time, and returns true if it has done so. Call it just before fault injection ends.
 bool World::extend_calm() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;

@@ -422,8 +422,7 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
 // Checks that the simulator catches this bug: a replacement node starts an election, although it is
 // not a voter yet.
 TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
-  // Only voters may begin an election. The simulator has not seen node 3's replacement become a
-  // voter, so it must report that node's election as a bug.
+  // Replace node 3, and let the new node start an election before it has become a voter.
   step(Actor(3).is_replaced().times_out());
   expect_fires("members", "a node without a vote begins an election");
 }
